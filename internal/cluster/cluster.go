@@ -149,7 +149,7 @@ func New(cfg Config) (*Cluster, error) {
 		peerTable: peerTable{
 			peers: map[ring.NodeID]*peer{}, copies: map[ring.NodeID]uint64{}, bodies: map[ring.NodeID]*body{}, want: map[string]bool{}, logged: map[string]time.Time{},
 		},
-		voterState: voterState{greeted: map[ring.NodeID]uint64{}, metSince: map[ring.NodeID]uint64{}, meeting: map[ring.NodeID]bool{}},
+		voterState: voterState{greeted: map[ring.NodeID][]uint64{}, metSince: map[ring.NodeID]uint64{}, meeting: map[ring.NodeID]bool{}},
 		epochView:  epochView{changed: make(chan struct{})},
 		joinView:   joinView{joins: map[ring.NodeID]joinRequest{}},
 		ancestry:   map[uint64]bool{},

@@ -94,14 +94,21 @@ func (c *Cluster) Verify(id ring.NodeID, raw []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.copies, id)
-	switch start := h.Starts[len(h.Starts)-1]; {
+	switch {
 	case err == nil:
-		c.greeted[id] = start
+		c.greeted[id] = h.Starts
 	case errors.Is(err, ErrRolledBack):
-		c.copies[id] = start
+		c.copies[id] = h.Starts[len(h.Starts)-1]
 		c.checkCopies()
 	}
 	return err
+}
+
+// restoredLocked reports whether this node refuses a member as a copy that was put back. Such a copy has a new start. A start that this node has accepted,
+// or an earlier one, is refused, too, but mostly its handshake has only come late. mu is held.
+func (c *Cluster) restoredLocked(m ring.Member) bool {
+	start := c.copies[m.ID]
+	return start != 0 && !slices.Contains(c.greeted[m.ID], start)
 }
 
 // checkCopies has this node serve no more if it takes most members for copies: mostly the cluster was restored, and this directory was not. It would
@@ -112,7 +119,7 @@ func (c *Cluster) checkCopies() {
 	}
 	refused := 0
 	for _, m := range c.layout.Members {
-		if c.copies[m.ID] != 0 {
+		if c.restoredLocked(m) {
 			refused++
 		}
 	}
@@ -134,8 +141,7 @@ func (c *Cluster) knowsBetter(id ring.NodeID) bool {
 func (c *Cluster) InDoubt() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.layout != nil && !c.metMostLocked() &&
-		slices.ContainsFunc(c.layout.Members, func(m ring.Member) bool { return c.copies[m.ID] != 0 })
+	return c.layout != nil && !c.metMostLocked() && slices.ContainsFunc(c.layout.Members, c.restoredLocked)
 }
 
 // metMost reports whether most members have accepted this start.

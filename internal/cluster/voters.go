@@ -25,7 +25,11 @@ var errUnknownStart = errors.New("too few members know of this start")
 func (c *Cluster) noteMet(id ring.NodeID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.metSince[id] = c.greeted[id]
+	var start uint64
+	if starts := c.greeted[id]; len(starts) > 0 {
+		start = starts[len(starts)-1]
+	}
+	c.metSince[id] = start
 }
 
 // unmetLocked lists the other members of the newest layout that have not answered since this process started. mu is held.
@@ -102,7 +106,7 @@ func (c *Cluster) meetVoters(ctx context.Context) {
 
 // voterState is what decides whether this node may vote.
 type voterState struct {
-	greeted  map[ring.NodeID]uint64 // the start of each peer whose hello this node has accepted last
-	metSince map[ring.NodeID]uint64 // of those that know of this node's start, too: the start that has answered last
-	meeting  map[ring.NodeID]bool   // peers that are being told of it
+	greeted  map[ring.NodeID][]uint64 // the starts in the hello of each peer that this node has accepted last
+	metSince map[ring.NodeID]uint64   // of those that know of this node's start, too: the start that has answered last
+	meeting  map[ring.NodeID]bool     // peers that are being told of it
 }
