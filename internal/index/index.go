@@ -6,7 +6,7 @@
 //   - A commit is atomic, and later commits have higher versions.
 //   - Tables get what was committed in the order of the commits. So what is in tables is a prefix of all commits.
 //   - Nothing is synced but tables. After a crash, the caller removes badger's logs (RemoveLogs), and commits again what tables lack.
-//   - A damaged table is an error when it is opened, or a panic when it is read; never a key that is silently not found.
+//   - A damaged table is an error when it is opened. Damage that comes later may be a panic when the table is read, or go unnoticed.
 //
 // badger promises little of this. reliance_test.go has a test for each thing that this package relies on beyond badger's documentation.
 //

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -35,6 +36,13 @@ func Check(dir string) (cut bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("%s: %w", f.Name(), err)
 	}
+	rest := make([]byte, info.Size()-end)
+	if _, err := f.ReadAt(rest, end); err != nil {
+		return false, err
+	}
+	if isWholeEntry(rest) { // badger would delete the tables of all later entries
+		return false, fmt.Errorf("%s: the length of the entry at %d is damaged", f.Name(), end)
+	}
 	var tables errgroup.Group
 	tables.SetLimit(runtime.GOMAXPROCS(0))
 	for id, t := range m.Tables {
@@ -43,6 +51,17 @@ func Check(dir string) (cut bool, err error) {
 		})
 	}
 	return end != info.Size(), tables.Wait()
+}
+
+// isWholeEntry reports whether an entry of the manifest that seems cut short matches its checksum at some length.
+func isWholeEntry(b []byte) bool {
+	castagnoli, sum := crc32.MakeTable(crc32.Castagnoli), uint32(0)
+	for i := manifestHeader; i < len(b); i++ {
+		if sum = crc32.Update(sum, castagnoli, b[i:i+1]); sum == binary.BigEndian.Uint32(b[4:]) {
+			return true
+		}
+	}
+	return false
 }
 
 // checkTable reads a table, and has badger verify it in memory, where its panics are errors.
