@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/antientropy"
+	"github.com/dunlindb/dunlin/internal/storage"
 )
 
 // Nobody need read a damaged value with success, nor write it again: it is enough that somebody looks at it.
@@ -231,10 +232,22 @@ func TestDamageTakesBackNoReapRound(t *testing.T) {
 	if err := nodes[2].Stop(); err != nil {
 		t.Fatal(err)
 	}
+	// A first start ends before it has asked the others.
+	dir, err := storage.OpenDir(image, cfg[2].Cluster)
+	if err != nil {
+		t.Fatal(err)
+	}
+	store, err := storage.Open(dir, storage.Options{Partitions: 64, MinFree: 1})
+	if err != nil || !store.MayHaveLost() {
+		t.Fatalf("no damage is found: %v", err)
+	}
+	if err := errors.Join(store.Close(), dir.Close()); err != nil {
+		t.Fatal(err)
+	}
 	cfg[2].Data = image
 	nodes[2] = start(t, cfg[2])
 	ready(t, nodes[2])
-	if round := nodes[2].store.Round(7); round != 1 {
-		t.Errorf("it serves in round %d", round)
+	if round := nodes[2].store.Round(7); round != 1 || nodes[2].store.MayHaveLostRounds() {
+		t.Errorf("it serves in round %d, and would ask again: %t", round, nodes[2].store.MayHaveLostRounds())
 	}
 }

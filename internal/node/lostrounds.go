@@ -12,7 +12,7 @@ import (
 // message that was held up.
 func (n *Node) enterLostRounds(ctx context.Context) error {
 	e := n.cluster.Epochs()
-	if !n.store.MayHaveLost() || n.verified.outOfService() != nil || e == nil {
+	if !n.store.MayHaveLostRounds() || n.verified.outOfService() != nil || e == nil {
 		return nil
 	}
 	all := make([]int, e.Q())
@@ -27,7 +27,10 @@ func (n *Node) enterLostRounds(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return n.reaper.CatchUpAll(ctx, rounds)
+	if err := n.reaper.CatchUpAll(ctx, rounds); err != nil {
+		return err
+	}
+	return n.store.FoundRounds()
 }
 
 // catchUp has this node enter a reap round that others are in. An older copy must not: its old objects would count as present

@@ -44,6 +44,7 @@ type collector struct {
 	memtable   int
 	checkpoint uint32
 	version    uint64 // of all that is in these memtables, and before checkpoint
+	frame      uint64 // all before it are in these memtables, or in tables
 	// Until rest, no table is written only so that something can be reaped: for restFor times as long as the last one took.
 	rest    time.Time
 	restFor int
@@ -223,7 +224,7 @@ func (s *Store) checkpoint(anew bool) error {
 	s.journal.mu.Lock() // no commit is under way
 	first, last, err := index.Memtables(s.dir.data())
 	at := s.journal.told.segment
-	_, version, err2 := s.readPosition()
+	told, version, err2 := s.readPosition()
 	s.journal.mu.Unlock()
 	if err := errors.Join(err, err2); err != nil {
 		return err
@@ -232,11 +233,14 @@ func (s *Store) checkpoint(anew bool) error {
 		if err := syncPath(s.dir.data()); err != nil { // the tables' names
 			return err
 		}
+		if err := s.dir.tablesHave(c.frame); err != nil {
+			return err
+		}
 		c.needed, anew = c.checkpoint, true
 		s.inTables.Store(max(s.inTables.Load(), c.version))
 	}
 	if anew {
-		c.memtable, c.checkpoint, c.version = last, at, version
+		c.memtable, c.checkpoint, c.version, c.frame = last, at, version, told.next
 	}
 	return nil
 }

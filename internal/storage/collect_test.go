@@ -381,3 +381,41 @@ func TestUnhealthyStoreCollectsNothing(t *testing.T) {
 		t.Errorf("the segment is gone, and that partition 1 is dropped is not on the disk: %v", err)
 	}
 }
+
+// A hint is damaged. One batch has a new hint for the key that finds no room, and the collector's move of the damaged one.
+func TestDamagedHintIsNotDeletedSilently(t *testing.T) {
+	path := t.TempDir()
+	s, _ := openTest(t, path, Options{Partitions: 4, HintBytes: 4000})
+	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
+	putHint(t, s, nodeA, k, peerObject(7, 1, strings.Repeat("v", 1000)))
+	key := hintKey(nodeA, encodeKey(s.at(k)))
+	txn := s.index.Snapshot()
+	e, _, _ := txn.Get(key)
+	x, _ := extentOf(key, e.Value)
+	txn.Discard()
+	g := s.journal.at
+	endSegment(t, s)
+	flipBit(t, filepath.Join(path, journalName, segmentName(x.segment)), int64(x.offset)+500)
+	var wg sync.WaitGroup
+	err := s.exclusive(t.Context(), func() error {
+		wg.Go(func() {
+			if _, err := s.PutHint(t.Context(), nodeA, k, peerObject(8, 1, strings.Repeat("w", 5000)), 0); !errors.Is(err, ErrHintsFull) {
+				t.Error(err)
+			}
+		})
+		waitFor(t, "the hint is queued", func() bool { return len(s.shards[0].queue) == 1 })
+		wg.Go(func() {
+			if err := s.collectSegment(t.Context(), g); err != nil {
+				t.Error(err)
+			}
+		})
+		waitFor(t, "the move is queued", func() bool { return len(s.shards[0].queue) == 2 })
+		return nil
+	})
+	if wg.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	if len(rawKeys(t, s, spaceHint)) == 0 && len(s.Dropped(nodeA)) == 0 {
+		t.Error("the hint is gone, and its partition is not marked as dropped")
+	}
+}

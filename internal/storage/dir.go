@@ -24,6 +24,9 @@ const (
 	stateName  = "state"
 )
 
+// putBack is the advice for a directory that lacks a part. A part from a backup would hide what has happened since.
+const putBack = "move the directory aside and start empty, or undo what was done to it; take no single file from a backup"
+
 // Identity is who the node of a data directory is, and how its last run ended.
 type Identity struct {
 	Node    ring.NodeID
@@ -107,7 +110,7 @@ func damaged(path string, err error) error {
 		return unusable(path, err)
 	}
 	text := strings.Join(strings.Fields(err.Error()), " ") // the index's may have several lines
-	return fmt.Errorf("%w: %s: %s; if free space, permissions and limits of open files are in order, restore the directory; or move it aside, start empty and run `dunlin replace`",
+	return fmt.Errorf("%w: %s: %s; if free space, permissions and limits of open files are in order, move it aside, start empty and run `dunlin replace`; a node without replicas needs the whole directory from a backup",
 		ErrDamaged, path, text)
 }
 
@@ -167,8 +170,8 @@ func (d *Dir) identify(cluster string) error {
 func (d *Dir) checkData() error {
 	data := d.data()
 	if _, err := os.Stat(filepath.Join(data, index.Manifest)); err != nil {
-		return fmt.Errorf("%w: %s has lost %s (%w), opening it would erase what is left; move the directory aside and start empty, or restore the file",
-			ErrDamaged, d.path, filepath.Join(dataName, index.Manifest), err)
+		return fmt.Errorf("%w: %s has lost %s (%w), opening it would erase what is left; %s",
+			ErrDamaged, d.path, filepath.Join(dataName, index.Manifest), err, putBack)
 	}
 	cut, err := index.Check(data)
 	if err != nil {
@@ -186,8 +189,7 @@ func (d *Dir) checkEmpty() error {
 			return unusable(d.path, err)
 		}
 		if len(entries) > 0 {
-			return fmt.Errorf("%w: %s has no %s but holds data in %s/; move the directory aside and start empty, or restore the file",
-				ErrDamaged, d.path, markerName, name)
+			return fmt.Errorf("%w: %s has no %s but holds data in %s/; %s", ErrDamaged, d.path, markerName, name, putBack)
 		}
 	}
 	return nil
@@ -244,20 +246,31 @@ func (d *Dir) suspect() error {
 
 // journalSeed returns the seed of the journal's salts. A directory that has none gets the given one, durably.
 func (d *Dir) journalSeed(drawn uint64) (uint64, error) {
-	d.mu.Lock()
-	seed := d.marker.JournalSeed
-	d.mu.Unlock()
-	if seed != 0 {
+	if seed := d.marked().JournalSeed; seed != 0 {
 		return seed, nil
 	}
 	return drawn, d.mark(func(m *marker) { m.JournalSeed = drawn })
 }
 
-// opened notes durably that a store runs, which also consumes the mark of a clean stop.
-func (d *Dir) opened(durability Durability) error {
+// opened notes durably that a store runs, which also consumes the mark of a clean stop. The index's tables have all before tablesFrame. lost: the
+// last run may have lost something.
+func (d *Dir) opened(durability Durability, tablesFrame uint64, lost bool) error {
 	return d.mark(func(m *marker) {
 		m.Store, m.CleanStop, m.Durability, m.MayHaveLost = true, false, durability.String(), false
+		m.TablesFrame, m.RoundsLost = max(m.TablesFrame, tablesFrame), m.RoundsLost || lost
 	})
+}
+
+// tablesHave notes durably that the index's tables have all frames before one. Without room for that it fails with ErrFull.
+func (d *Dir) tablesHave(frame uint64) error {
+	if frame <= d.marked().TablesFrame {
+		return nil
+	}
+	err := d.mark(func(m *marker) { m.TablesFrame = frame })
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return fmt.Errorf("%w: %w", ErrFull, err)
+	}
+	return err
 }
 
 // stopped notes durably that the store was closed with everything on the disk.
@@ -306,16 +319,17 @@ func (d *Dir) journal() string { return filepath.Join(d.path, journalName) }
 // adopt durably gives the directory the present format, before there is a journal. Releases that know no journal refuse it from then on: what
 // they wrote would be lost by the next start with one.
 func (d *Dir) adopt() error {
-	if d.format() == markerFormat {
+	if d.marked().Format == markerFormat {
 		return nil
 	}
 	return d.mark(func(m *marker) { m.Format = markerFormat })
 }
 
-func (d *Dir) format() int {
+// marked returns what dunlin.json says now.
+func (d *Dir) marked() marker {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.marker.Format
+	return d.marker
 }
 
 // syncData fsyncs the index's files.

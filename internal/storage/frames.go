@@ -134,7 +134,7 @@ func (f *frames) atEnd() (bool, error) {
 		if err != nil || len(b) == 0 {
 			return err == nil, err
 		}
-		if len(bytes.TrimLeft(b, "\x00")) > 0 {
+		if !isZeros(b) {
 			return false, nil
 		}
 		at += int64(len(b))

@@ -64,7 +64,7 @@ func TestDamagedLastCommitThatBadgerKnows(t *testing.T) {
 	s, _ = openTest(t, image, Options{Partitions: 4})
 	unread := 0
 	for i := range keys {
-		if st, err := s.Get(replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i)}); err != nil || !st.Found {
+		if st, err := s.Get(replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i)}); err != nil || !st.Found || st.Incomplete {
 			unread++
 		}
 	}

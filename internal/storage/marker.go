@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -31,6 +33,23 @@ type marker struct {
 	MayHaveLost bool `json:"may_have_lost,omitempty"`
 	// JournalSeed is what the salts of the journal's segments are made from.
 	JournalSeed uint64 `json:"journal_seed,string,omitempty"`
+	// TablesFrame: the index's tables have all frames before this one. So the journal may have been collected up to there, and keys reaped. 0: unknown.
+	TablesFrame uint64 `json:"tables_frame,string,omitempty"`
+	// RoundsLost: a run may have lost reap rounds, and the node has not yet entered those of the other members.
+	RoundsLost bool `json:"rounds_lost,omitempty"`
+	// Checksum is of all other fields. Earlier releases write none.
+	Checksum uint64 `json:"checksum,string,omitempty"`
+}
+
+// markerSum returns the checksum of an encoded marker. It takes in fields that this release does not know, but no white space.
+func markerSum(b []byte) (uint64, error) {
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(b, &fields); err != nil {
+		return 0, err
+	}
+	delete(fields, "checksum")
+	sorted, err := json.Marshal(fields)
+	return xxhash.Sum64(sorted), err
 }
 
 func newMarker(cluster string) (marker, error) {
@@ -54,8 +73,19 @@ func (m marker) identity() Identity {
 	}
 }
 
+func (m marker) encode() ([]byte, error) {
+	b, err := json.Marshal(m)
+	if err != nil {
+		return nil, err
+	}
+	if m.Checksum, err = markerSum(b); err != nil {
+		return nil, err
+	}
+	return json.MarshalIndent(m, "", "  ")
+}
+
 func (m marker) write(dir string) error {
-	b, err := json.MarshalIndent(m, "", "  ")
+	b, err := m.encode()
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", markerName, err)
 	}
@@ -72,8 +102,7 @@ func readMarker(dir string) (m marker, found bool, err error) {
 		return marker{}, false, unusable(dir, err)
 	}
 	damaged := func(cause error) error {
-		return fmt.Errorf("%w: %s cannot be read (%w); restore the file, or move the directory aside and start empty",
-			ErrDamaged, path, cause)
+		return fmt.Errorf("%w: %s cannot be read (%w); %s", ErrDamaged, path, cause, putBack)
 	}
 	if info.Size() > maxMarkerSize {
 		return marker{}, false, damaged(fmt.Errorf("%d bytes, at most %d", info.Size(), maxMarkerSize))
@@ -95,6 +124,9 @@ func readMarker(dir string) (m marker, found bool, err error) {
 	}
 	if err := json.Unmarshal(b, &m); err != nil {
 		return marker{}, false, damaged(err)
+	}
+	if sum, err := markerSum(b); m.Checksum != 0 && (err != nil || sum != m.Checksum) {
+		return marker{}, false, damaged(errors.New("it does not match its checksum"))
 	}
 	if m.Format < 1 || m.Node.IsZero() {
 		return marker{}, false, damaged(errors.New("format or node is missing"))

@@ -228,6 +228,10 @@ func (b *batch) move(o *op, e *entry) {
 	if e.dirty || e.old.at != o.at && (e.err == nil || e.corrupt) {
 		return // it is another by now
 	}
+	if e.corrupt && e.err == nil { // a write of this batch was to replace the hint, and was refused
+		o.err = corrupt("a hint")
+		return
+	}
 	if e.err == nil {
 		b.rewrite(e)
 	}

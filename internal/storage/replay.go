@@ -58,7 +58,7 @@ func (s *Store) replayJournal() (lost bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	r := replay{j: j, to: s.index.Bulk(), from: from, ahead: s.index.Version() > version, suspect: s.dir.suspect}
+	r := replay{j: j, to: s.index.Bulk(), from: from, ahead: s.index.Version() > version, least: s.dir.marked().TablesFrame, suspect: s.dir.suspect}
 	if err := r.run(); err != nil {
 		return false, errors.Join(err, j.close())
 	}
@@ -68,7 +68,7 @@ func (s *Store) replayJournal() (lost bool, err error) {
 	}
 	j.next, j.told = r.next, from
 	j.synced.Store(r.next - 1) // all that was found was synced before
-	j.collector.needed, j.collector.checkpoint = from.segment, from.segment
+	j.collector.needed, j.collector.checkpoint, j.collector.frame = from.segment, from.segment, max(from.next, 1)
 	if !r.mayGoOn() || j.goOn(r.last) != nil {
 		if err := j.begin(next); err != nil {
 			return false, errors.Join(err, j.close())
@@ -96,6 +96,8 @@ type replay struct {
 	last     *segment // that was read
 	headless bool     // last has no header
 	ahead    bool     // the index's tables may refer to frames behind from, in the same segment
+	least    uint64   // the index's tables had all frames before this one; 0: no journal is known to have been there
+	latest   extent   // the frame that was told last
 	// suspect notes durably that frames are lost.
 	suspect func() error
 }
@@ -104,7 +106,7 @@ func (r *replay) run() error {
 	defer r.to.Discard()
 	r.next = max(r.from.next, 1)
 	all := *r.j.segments.Load()
-	if r.from.segment != 0 && all[r.from.segment] == nil {
+	if r.from.segment != 0 && all[r.from.segment] == nil || r.least != 0 && len(all) == 0 {
 		if err := r.miss(); err != nil {
 			return err
 		}
@@ -123,6 +125,9 @@ func (r *replay) run() error {
 			return fmt.Errorf("segment %d of the journal: %w", id, err)
 		}
 	}
+	if err := r.end(); err != nil {
+		return err
+	}
 	return r.to.Commit()
 }
 
@@ -138,11 +143,23 @@ func (r *replay) mayGoOn() bool {
 // miss notes that frames are lost. This must be on the disk before the index gets any frame behind them: once the index's tables have such a
 // frame, no later start reads the place of the damage again.
 func (r *replay) miss() error {
+	if err := r.reachedTables(); err != nil {
+		return err
+	}
 	if r.lost {
 		return nil
 	}
 	r.lost = true
 	return r.suspect()
+}
+
+// reachedTables returns an error if the index lacks frames that its tables once had. It may hold values then whose tombstones were reaped, and no mark
+// would keep these from spreading.
+func (r *replay) reachedTables() error {
+	if r.next < r.least {
+		return fmt.Errorf("the index has gone back: it had all frames before %d, and neither it nor the journal has frame %d", r.least, r.next)
+	}
+	return nil
 }
 
 // segment tells the index what a segment has.
@@ -208,6 +225,7 @@ func (r *replay) frames(f *frames) error {
 			r.next = number
 		}
 		r.next++
+		r.latest = extent{location{f.g.id, uint32(f.offset) - uint32(len(frame))}, len(frame)}
 		if err := r.apply(frame, position{f.g.id, f.offset, r.next}); err != nil {
 			return err
 		}

@@ -113,3 +113,12 @@ func (s *Store) each(space byte, fn func(key, value []byte) error) (err error) {
 	defer txn.Discard()
 	return txn.Each([]byte{space}, fn)
 }
+
+// MayHaveLostRounds reports whether the store may be in earlier reap rounds than it had entered. That is so from a start with MayHaveLost on, also over
+// restarts, until FoundRounds.
+func (s *Store) MayHaveLostRounds() bool { return s.dir.marked().RoundsLost }
+
+// FoundRounds notes durably that the store has entered the rounds of the other members. Errors wrap ErrDirectory.
+func (s *Store) FoundRounds() error {
+	return s.dir.mark(func(m *marker) { m.RoundsLost = false })
+}

@@ -245,12 +245,12 @@ func (s *Store) openJournal() (damaged bool, err error) {
 // settle puts what the index did while opening on the disk, then notes that a store runs.
 func (s *Store) settle(path string) error {
 	if s.dir.disk != nil {
-		return errors.Join(s.dir.syncData(), s.dir.opened(s.opt.Durability))
+		return errors.Join(s.dir.syncData(), s.dir.opened(s.opt.Durability, 0, s.lost))
 	}
 	if err := errors.Join(s.journal.syncAll(), syncPath(path)); err != nil {
 		return err
 	}
-	return s.dir.opened(s.opt.Durability)
+	return s.dir.opened(s.opt.Durability, s.journal.collector.frame, s.lost)
 }
 
 func (s *Store) start() {

@@ -33,7 +33,7 @@ const (
 func (s *Store) upgradeLogs(path string) error {
 	files, err := os.ReadDir(s.dir.journal())
 	isSegment := func(f os.DirEntry) bool { return filepath.Ext(f.Name()) == segmentExtension }
-	if err != nil || s.dir.format() == markerFormat && slices.ContainsFunc(files, isSegment) || s.dir.Identity().Fresh {
+	if err != nil || s.dir.marked().Format == markerFormat && slices.ContainsFunc(files, isSegment) || s.dir.Identity().Fresh {
 		return err
 	}
 	if err := index.WriteLogs(path, s.log); err != nil {
@@ -116,8 +116,8 @@ func (s *Store) upgrade() error {
 // checkJournal refuses a directory whose journal is lost.
 func (d *Dir) checkJournal() error {
 	if _, err := os.Stat(d.journal()); err != nil && d.marker.Format > 1 {
-		return fmt.Errorf("%w: %s has lost %s/ (%w), where its latest writes and the values are; move the directory aside and start empty, or restore it",
-			ErrDamaged, d.path, journalName, err)
+		return fmt.Errorf("%w: %s has lost %s/ (%w), where its latest writes and the values are; %s",
+			ErrDamaged, d.path, journalName, err, putBack)
 	}
 	return nil
 }

@@ -1,0 +1,107 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/replica"
+)
+
+// A value is deleted and reaped, and the segment is collected. Then the manifest goes back to when the index had the value. The store must not open, also at a
+// second try: the value would spread.
+func TestAnIndexThatWentBackIsRefused(t *testing.T) {
+	path := t.TempDir()
+	o := Options{Partitions: 4}
+	s, d := openTest(t, path, o)
+	k, other := replica.Key{Partition: 1, Bucket: "b", Key: "deleted"}, replica.Key{Partition: 2, Bucket: "b", Key: "other"}
+	put(t, s, k, "secret")
+	closeTest(t, s, d)
+	manifest := filepath.Join(path, dataName, index.Manifest)
+	before, err := os.ReadFile(manifest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, d = openTest(t, path, o)
+	s.inTables.Store(0)
+	s.journal.collector.restFor = 0
+	tomb := tombstone(t, s, k)
+	if said, err := s.Confirm(t.Context(), 1, true, []replica.Statement{tomb}); err != nil || !said[0] {
+		t.Fatal("not confirmed", err)
+	}
+	if said := enter(t, s, 1, 5, true, tomb); !said[0] {
+		t.Fatal("not confirmed when the round is entered")
+	}
+	if n, err := s.Remove(t.Context(), 1, 5, []replica.Statement{tomb}); n != 1 || err != nil {
+		t.Fatal(n, err)
+	}
+	endSegment(t, s)
+	put(t, s, other, "v")
+	collectAll(t, s)
+	closeTest(t, s, d)
+	now, err := os.ReadFile(manifest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	longer := bytes.Clone(now)
+	binary.BigEndian.PutUint32(longer[len(before):], uint32(len(now)-len(before)))
+	for name, b := range map[string][]byte{"of a backup": before, "cut short": now[:len(before)+3], "a damaged length": longer} {
+		image := t.TempDir()
+		copyDir(t, path, image)
+		if err := os.WriteFile(filepath.Join(image, dataName, index.Manifest), b, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for try := range 2 {
+			if err := tryOpen(image, o); !errors.Is(err, ErrDamaged) {
+				t.Errorf("%s, try %d: %v", name, try, err)
+			}
+		}
+		if name != "a damaged length" {
+			continue
+		}
+		// The refusal has cost no table.
+		if err := errors.Join(os.WriteFile(filepath.Join(image, dataName, index.Manifest), now, 0o600), tryOpen(image, o)); err != nil {
+			t.Errorf("with the length corrected: %v", err)
+		}
+	}
+}
+
+// While the journal has all that the index lacks, the store opens with all of it.
+func TestAnIndexThatWentBackIsToldAgain(t *testing.T) {
+	path, o := t.TempDir(), Options{Partitions: 4}
+	k, manifest := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, filepath.Join(path, dataName, index.Manifest)
+	var first []byte
+	for _, value := range []string{"old", "newer", "new"} {
+		s, d := openTest(t, path, o)
+		put(t, s, k, value)
+		closeTest(t, s, d)
+		if first == nil {
+			first, _ = os.ReadFile(manifest)
+		}
+	}
+	if err := os.WriteFile(manifest, first, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s, _ := openTest(t, path, o)
+	if st := get(t, s, k); !st.Found || string(st.Record.Siblings[0].Value) != "new" || s.MayHaveLost() {
+		t.Errorf("%+v, may have lost: %t", st.Record.Siblings, s.MayHaveLost())
+	}
+}
+
+// tryOpen opens the store of a directory, and closes it.
+func tryOpen(path string, o Options) error {
+	d, err := OpenDir(path, "test")
+	if err != nil {
+		return err
+	}
+	o.MinFree = 1
+	s, err := Open(d, o)
+	if err == nil {
+		err = s.Close()
+	}
+	return errors.Join(err, d.Close())
+}
