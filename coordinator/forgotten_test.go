@@ -1,0 +1,173 @@
+package coordinator
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/dunlindb/dunlin/vclock"
+)
+
+// busyKey has clients that read the key "k" and write it again, each time with a new Idempotency-Key. All quorums are strict, w=2 and r=2.
+type busyKey struct {
+	*world
+	own  []*testNode
+	lww  bool
+	salt int // varies the ids, which are hashes
+	n    int
+}
+
+func newBusyKey(w *world, lww bool, salt int) *busyKey {
+	own, _ := w.primaries("k")
+	return &busyKey{world: w, own: own, lww: lww, salt: salt}
+}
+
+func (b *busyKey) read(n *testNode) vclock.Answer {
+	b.t.Helper()
+	got, err := b.get(n, "k", 2)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return got.Object.Answer(n.now().UnixMilli(), b.lww)
+}
+
+func (b *busyKey) request(c vclock.Context) PutRequest {
+	b.n++
+	req := PutRequest{Key: "k", Write: value(fmt.Sprint("v", b.n)), HasContext: true}
+	sum := sha256.Sum256(fmt.Append(nil, b.salt, b.n))
+	req.Write.ID = vclock.WriteID{Key: [16]byte(sum[:16]), Body: [16]byte(sum[16:]), Client: true}
+	req.Write.Context, req.Write.LastWriteWins = c, b.lww
+	return req
+}
+
+func (b *busyKey) send(n *testNode, req PutRequest) PutResult {
+	b.t.Helper()
+	res, err := b.put(n, req)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	time.Sleep(10 * time.Millisecond)
+	forget(b.own)
+	return res
+}
+
+func (b *busyKey) update(n *testNode, times int) (last PutRequest) {
+	b.t.Helper()
+	for range times {
+		last = b.request(b.read(n).Context)
+		b.send(n, last)
+	}
+	return last
+}
+
+// secondEffect sends an acknowledged request again, and reports whether its value is shown then.
+func (b *busyKey) secondEffect(req PutRequest) bool {
+	b.send(b.own[1], req)
+	for _, s := range b.read(b.own[1]).Live {
+		if s.ID == req.Write.ID {
+			return true
+		}
+	}
+	return false
+}
+
+// wantNoSecondEffect runs a story with 20 sets of ids, under both policies. The story returns a request that was acknowledged and replaced.
+func wantNoSecondEffect(t *testing.T, policies []bool, story func(b *busyKey) PutRequest) {
+	for _, lww := range policies {
+		t.Run(fmt.Sprint("lww=", lww), func(t *testing.T) {
+			const runs = 20
+			failed := 0
+			for salt := range runs {
+				synctest.Test(t, func(t *testing.T) {
+					w := newWorld(t, 3)
+					defer w.close()
+					b := newBusyKey(w, lww, salt)
+					if b.secondEffect(story(b)) {
+						failed++
+					}
+				})
+			}
+			if failed > 0 {
+				t.Errorf("the retry brings the replaced value back in %d of %d runs", failed, runs)
+			}
+		})
+	}
+}
+
+// No node fails. A client reads a key that was written 70 times. The reaper prunes its vector. Somebody writes x, and replaces it. Then the
+// client writes with its context, which the pruned copy does not cover: so all 65 ids in it are noted again. They must not push out x, which is sent again.
+func TestAContextOfBeforeAPruningPushesOutNoRequest(t *testing.T) {
+	for _, prune := range []bool{false, true} {
+		t.Run(fmt.Sprint("pruned=", prune), func(t *testing.T) {
+			wantNoSecondEffect(t, []bool{false}, func(b *busyKey) PutRequest {
+				a := b.own[0]
+				b.update(a, 70)
+				old := b.read(a).Context
+				time.Sleep(2 * time.Hour)
+				for _, n := range b.own {
+					if r := n.records[n.key("k")]; prune {
+						r.Object = r.Pruned()
+						n.records[n.key("k")] = r
+					}
+				}
+				x := b.update(a, 1)
+				b.update(a, 1)
+				b.send(a, b.request(old))
+				return x
+			})
+		})
+	}
+}
+
+// A primary is away while a key is written 70 times, and a client reads it. x is written, and replaced. The primary is back, has no hint yet, and
+// coordinates the client's write: it notes the 65 ids of the context. They must not push out x, which is sent again.
+func TestAReplicaThatIsBehindPushesOutNoRequest(t *testing.T) {
+	for _, away := range []bool{false, true} {
+		t.Run(fmt.Sprint("away=", away), func(t *testing.T) {
+			wantNoSecondEffect(t, []bool{false, true}, func(b *busyKey) PutRequest {
+				a, c := b.own[0], b.own[2]
+				if away {
+					b.cutOff(c)
+				}
+				b.update(a, 70)
+				old := b.read(a).Context
+				x := b.update(a, 1)
+				b.update(a, 1)
+				b.comesBack(c)
+				time.Sleep(5 * time.Second)
+				req := b.request(old)
+				req.Write.ID = vclock.WriteID{} // it does not look first, so no repair is under way
+				b.send(c, req)
+				return x
+			})
+		})
+	}
+}
+
+// x is on a and c. y replaces it on a alone. A client reads y, and replaces it through b, which has neither, while a is away. Only the
+// context can tell b and c that x was applied: so contexts need the ids of replaced requests, too.
+func TestAContextHandsOnWhatOneReplicaNoted(t *testing.T) {
+	wantNoSecondEffect(t, []bool{false, true}, func(k *busyKey) PutRequest {
+		a, b := k.own[0], k.own[1]
+		k.cutOff(b)
+		x := k.update(a, 1)
+		k.setFault(func(_, _ int, endpoint string) *fault {
+			if endpoint == EndpointMerge {
+				return &fault{lost: true}
+			}
+			return nil
+		})
+		if _, err := k.put(a, k.request(k.read(a).Context)); err == nil {
+			k.t.Fatal("acknowledged by one replica")
+		}
+		z := k.request(k.read(a).Context)
+		z.Write.ID = vclock.WriteID{}
+		k.comesBack(b)
+		k.cutOff(a)
+		time.Sleep(5 * time.Second)
+		k.send(b, z)
+		return x
+	})
+}
