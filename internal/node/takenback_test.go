@@ -60,26 +60,87 @@ func TestALeaverThatIsTakenBackBringsNothingBack(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	through := func(epoch uint64, nodes []*Node) {
-		t.Helper()
-		wait(t, "the change is through", func() error {
-			for _, n := range nodes {
-				if e := n.cluster.Epochs(); e == nil || e.Base().Epoch() != epoch {
-					return fmt.Errorf("%s: epochs %v, waiting %v", n.cfg.Name, n.cluster.Progress().Live, n.cluster.Progress().Waiting)
-				}
-			}
-			return nil
-		})
-	}
-	through(2, stay)
+	standsAlone(t, 2, stay)
 	removeKey(t, stay, key)
 	cancel := func(newest ring.Layout, _ []ring.Layout) (ring.Layout, error) { return newest.Back(before.Layout()) }
 	if _, err := nodes[0].cluster.Change(t.Context(), "cancel", cancel); err != nil {
 		t.Fatal(err)
 	}
 	nodes[3] = start(t, leaver.cfg)
-	through(3, nodes)
+	standsAlone(t, 3, nodes)
 	if status, b := do(t, "GET", fmt.Sprintf("http://%s/kv/b/k%d?r=3", nodes[0].Addr(), key), nil); status != 404 {
+		t.Errorf("GET: %d %s", status, b)
+	}
+}
+
+// standsAlone waits until the nodes go by an epoch alone.
+func standsAlone(t *testing.T, epoch uint64, nodes []*Node) {
+	t.Helper()
+	wait(t, "the change is through", func() error {
+		for _, n := range nodes {
+			if e := n.cluster.Epochs(); e == nil || e.Base().Epoch() != epoch {
+				return fmt.Errorf("%s: %+v", n.cfg.Name, n.cluster.Progress())
+			}
+		}
+		return nil
+	})
+}
+
+// A member has left and is stopped. The others remove a deleted key for good. A later change finishes a cancellation of the leave, whose
+// proposer had been killed. The operator takes that back with `dunlin cancel`, and starts the node, since the change waits for it. The node
+// owns partitions only in the middle one of three live epochs. Its old copy must not bring the key back.
+func TestALeaverThatIsTakenBackAndCancelledBringsNothingBack(t *testing.T) {
+	t.Parallel()
+	var nodes []*Node
+	for _, c := range settings(t, 4) {
+		c.Partitions = 8
+		nodes = append(nodes, start(t, c))
+	}
+	ready(t, nodes...)
+	stay, leaver := nodes[:3], nodes[3]
+	before := leaver.cluster.Ring()
+	key := 0
+	for !before.IsPrimary(keyOf(leaver, key).Partition, leaver.self()) {
+		key++
+	}
+	put(t, nodes[0], key, "was deleted")
+	if status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/leave/%s", nodes[0].Addr(), leaver.cfg.Name), nil); status/100 != 2 {
+		t.Fatalf("leave: %d %s", status, b)
+	}
+	wait(t, "gone", func() error {
+		if !leaver.cluster.Gone() {
+			return fmt.Errorf("epochs %v", leaver.cluster.Progress().Live)
+		}
+		return nil
+	})
+	if err := leaver.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	standsAlone(t, 2, stay)
+	removeKey(t, stay, key)
+	url := fmt.Sprintf("http://%s/kv/b/k%d?r=3&sloppy=false", nodes[0].Addr(), key)
+	if status, b := do(t, "GET", url, nil); status != 404 {
+		t.Fatalf("GET after the delete: %d %s", status, b)
+	}
+
+	late := func(newest ring.Layout, _ []ring.Layout) (ring.Layout, error) { return newest.Back(before.Layout()) }
+	if _, err := nodes[0].cluster.Change(t.Context(), "cancel", late); err != nil {
+		t.Fatal(err)
+	}
+	if status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/cancel", nodes[0].Addr()), nil); status/100 != 2 {
+		t.Fatalf("cancel: %d %s", status, b)
+	}
+	wait(t, "all know the last epoch", func() error {
+		for _, n := range stay {
+			if n.cluster.Epochs().Newest().Epoch() != 4 {
+				return fmt.Errorf("%s: %+v", n.cfg.Name, n.cluster.Progress())
+			}
+		}
+		return nil
+	})
+	start(t, leaver.cfg)
+	standsAlone(t, 4, stay)
+	if status, b := do(t, "GET", url, nil); status != 404 {
 		t.Errorf("GET: %d %s", status, b)
 	}
 }
