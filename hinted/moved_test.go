@@ -358,3 +358,26 @@ func TestAHintThatIsStoredAfterTheNextEpochHasSettledIsKept(t *testing.T) {
 		}
 	}
 }
+
+// The target is down while a change takes its partitions away. Reads still go by it, and the new primaries may be removed again: the hints must stay for it.
+func TestAMovedHintWaitsForATargetThatStillHoldsTheKey(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 5)
+		target := node(1)
+		ks := w.hint(target, 50, 10)
+		next := layoutOf(t, 2, 0, 2, 3, 4)
+		w.atEpochs(2, nil, w.layout, next)
+		w.up(target, false)
+		x := w.worker()
+		defer x.Close()
+		time.Sleep(2 * time.Minute)
+		w.everyPrimaryHas(next, ks, 10)
+		if held := w.store.count(target); held != len(ks) {
+			t.Fatalf("%d of %d hints are left for the target", held, len(ks))
+		}
+		w.up(target, true)
+		x.Kick(target)
+		w.drained(time.Minute, target)
+		w.holds(target, ks, 10)
+	})
+}
