@@ -41,7 +41,7 @@ func (c *Coordinator) get(ctx context.Context, req GetRequest) (GetResult, error
 		if res.torn && try < epochTries {
 			continue
 		}
-		if from, refused := refuser(err); !refused || try == epochTries || !c.newer(ctx, from, e) {
+		if from, refused := refuser(err); !refused || try == epochTries || !c.newer(ctx, e, from) {
 			return res, err
 		}
 	}
@@ -124,8 +124,7 @@ func (c *Coordinator) read(ctx context.Context, e *ring.Epochs, req GetRequest) 
 		lacking, err = s.heed(ctx, &req)
 		degraded = degraded || lacking
 		if lacking && s.noHints() {
-			req.Seen = deliveredSince(req.Seen, n)
-			return c.read(ctx, e, req)
+			return c.readDelivered(ctx, e, req, n)
 		}
 	}
 	if err != nil {
@@ -153,7 +152,7 @@ func (s *getShell) cancel() {
 // run asks replicas until enough have answered.
 func (s *getShell) run(ctx context.Context) error {
 	s.readLocal()
-	var hedge, patience <-chan time.Time
+	var hedge, forHints, forWish <-chan time.Time
 	hedged := false
 	for !s.core.enough() && !(s.widened && len(s.unseen()) == 0) {
 		if s.addFallbacks(); s.doWithFewer() {
@@ -179,10 +178,11 @@ func (s *getShell) run(ctx context.Context) error {
 			defer t.Stop()
 			hedge = t.C
 		}
-		if (s.askedFallbacks || s.wishes()) && patience == nil {
-			t := time.NewTimer(patienceOf(ctx))
-			defer t.Stop()
-			patience = t.C
+		if forHints == nil && s.askedFallbacks {
+			forHints = time.After(patienceOf(ctx))
+		}
+		if forWish == nil && s.wishes() {
+			forWish = time.After(patienceOf(ctx))
 		}
 		changed := s.c.health.change()
 		if s.noteDown() {
@@ -195,7 +195,9 @@ func (s *getShell) run(ctx context.Context) error {
 		case <-hedge:
 			s.hedge(ctx)
 			hedge, hedged = make(chan time.Time), true // one hedge a read
-		case <-patience:
+		case <-forHints:
+			s.giveUp()
+		case <-forWish:
 			s.giveUp()
 		case <-ctx.Done():
 			return s.late(ctx)

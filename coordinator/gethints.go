@@ -79,11 +79,14 @@ func (s *getShell) wishes() bool {
 	return s.core.r > s.least && primaries >= s.least
 }
 
-// giveUp counts as failed the fallbacks that have not answered, and the primaries too if the read could do without them.
+// giveUp counts as failed the fallbacks that have not answered, and the primaries whose answer or object is awaited, if the read could do without them.
 func (s *getShell) giveUp() {
 	wished := s.wishes()
 	for i := range s.core.replicas {
-		if r := &s.core.replicas[i]; r.state == pending && (r.fallback || r.asked && wished) {
+		r := &s.core.replicas[i]
+		_, known := s.core.objects[r.answer.digest]
+		awaited := r.asked && r.state == pending || r.state == acked && !known
+		if r.fallback && r.state == pending || awaited && wished {
 			s.failed(i, failure{word: wordTimeout, detail: "no answer in the time that the read had for it"})
 		}
 	}

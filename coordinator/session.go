@@ -6,6 +6,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/session"
+	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -83,6 +84,22 @@ func (s *getShell) noHints() bool {
 		}
 	}
 	return !slices.ContainsFunc(s.core.replicas, func(r getReplica) bool { return r.fallback && r.failure.word != wordNoHint })
+}
+
+// readDelivered reads again when no member of e has a hint for a write that only hints held. A node that has joined since may have it, so the members are
+// asked for a later epoch first. The key has n primaries.
+func (c *Coordinator) readDelivered(ctx context.Context, e *ring.Epochs, req GetRequest, n int) (GetResult, error) {
+	var members []ring.NodeID
+	for _, m := range e.Members() {
+		members = append(members, m.ID)
+	}
+	learn, cancel := context.WithTimeout(ctx, patienceOf(ctx)/2)
+	defer cancel()
+	if c.newer(learn, e, members...) {
+		return c.get(ctx, req)
+	}
+	req.Seen = deliveredSince(req.Seen, n)
+	return c.read(ctx, e, req)
 }
 
 // deliveredSince returns what a session has seen, for another read when no node has a hint any more: of what only hints held, one of the n

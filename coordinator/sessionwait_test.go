@@ -1,0 +1,106 @@
+package coordinator
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/dunlindb/dunlin/internal/session"
+)
+
+// A node joins. All primaries of a key are away when the client writes through the new node, which keeps the only hint. The primaries
+// are back, and the one that the client asks has not heard of the join: all fallbacks that it knows say that they have no hint.
+func TestASessionFindsTheHintOfAJoinerThatTheReaderHasNotHeardOf(t *testing.T) {
+	for _, stale := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 5)
+			defer w.close()
+			old, next := w.ringOf(1, 0, 1, 2, 3), w.ringOf(2, 0, 1, 2, 3, 4)
+			key := "a"
+			for p := old.Partition("b", key); !sameNodes(old.Primaries(p), next.Primaries(p)); p = old.Partition("b", key) {
+				key += "a"
+			}
+			var own []*testNode
+			for _, id := range old.Primaries(old.Partition("b", key)) {
+				own = append(own, w.nodes[id[0]-1])
+			}
+			joiner := w.nodes[4]
+			w.know(w.live(1, old, next))
+			if stale {
+				w.know(w.live(1, old), own[0])
+			}
+			for _, n := range w.nodes[:4] { // the joiner is cut off
+				w.setDown(n, true)
+			}
+			c := newReader(w)
+			c.put(joiner, key, 2) // with w=1
+			synctest.Wait()
+			if len(c.session.Names) != 1 || c.session.Names[0].Late != session.OnlyHints {
+				t.Fatalf("names %v: the test shows nothing", c.session.Names)
+			}
+			for _, n := range w.nodes {
+				w.setDown(n, false)
+			}
+			if c.get(own[0], key); c.behind > 0 || len(c.session.Names) != 1 {
+				t.Errorf("stale view %v: %d reads, %d behind, %d degraded, names %v", stale, c.reads, c.behind, c.doubts, c.session.Names)
+			}
+		})
+	}
+}
+
+// A replica tells its digest from memory, and its disk hangs when it is asked for the object. The session only wishes to hear it.
+func TestASessionDoesWithoutAReplicaThatHangsAfterItsDigest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 5)
+		defer w.close()
+		own, other := w.primaries("k")
+		if _, err := w.put(own[0], PutRequest{Key: "k", Write: value("v"), W: 3}); err != nil {
+			t.Fatal(err)
+		}
+		reads := 0
+		w.setFault(func(_, to int, endpoint string) *fault {
+			if to != own[2].index {
+				return nil
+			}
+			if endpoint == EndpointRead {
+				reads++
+			}
+			if endpoint == EndpointMerge || endpoint == EndpointRead && reads > 1 {
+				return &fault{lost: true}
+			}
+			return nil
+		})
+		if _, err := w.put(own[0], PutRequest{Key: "k", Write: value("v2"), W: 2}); err != nil {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		got, err := other.c.Get(ctx, GetRequest{Bucket: "b", Key: "k", R: 1, Sloppy: true, Hears: session.All})
+		if waited := time.Since(began); err != nil || !got.Degraded || waited > maxPatience {
+			t.Errorf("degraded %v after %s, %v", got.Degraded, waited, err)
+		}
+	})
+}
+
+// One primary is down, so fallbacks are asked. One hangs, and the third answers after the read's patience has ended.
+func TestASessionDoesWithoutAReplicaThatHangsAfterFallbacksWereAsked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 5)
+		defer w.close()
+		own, other := w.primaries("k")
+		if _, err := w.put(own[0], PutRequest{Key: "k", Write: value("v"), W: 3}); err != nil {
+			t.Fatal(err)
+		}
+		w.setDown(own[1], true)
+		w.readsHang(own[2], maxPatience+100*time.Millisecond)
+		began := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		got, err := other.c.Get(ctx, GetRequest{Bucket: "b", Key: "k", R: 1, Sloppy: true, Hears: session.All})
+		if waited := time.Since(began); err != nil || !got.Degraded || waited >= 5*time.Second {
+			t.Errorf("degraded %v after %s, %v", got.Degraded, waited, err)
+		}
+	})
+}
