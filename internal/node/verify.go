@@ -30,7 +30,7 @@ var errInDoubt = errors.New("this node takes others for older copies, and most d
 
 // verification holds a node back that has a past, until most of the members have met it, and the others that are alive, if they
 // answer soon: a peer that knows a later start of this node refuses it, and a directory that was restored or copied must not
-// acknowledge a write, or count in a read, before that. A node that meets nobody serves alone after verifyLimit, since it must be
+// conduct a write, or count in a read, before that. A node that meets nobody serves alone after verifyLimit, since it must be
 // writable when all others are down.
 type verification struct {
 	met  atomic.Bool // enough members have met it
