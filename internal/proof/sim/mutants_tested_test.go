@@ -190,7 +190,31 @@ var tested = proofs{
 	}, "antientropy TestTwoJoinersAndASecondChange"}, {mutant{
 		"round-ignored", "objects read in an earlier reap round are taken",
 		"internal/storage/batch.go", "if o.write == nil && !o.remove && !o.move && o.opt.Round < round {", "if o.write == nil && !o.remove && !o.move && o.opt.Round < round && !PLANTED {",
-	}, "internal/storage TestStaleRoundIsRefusedAtomically"},
+	}, "internal/storage TestStaleRoundIsRefusedAtomically"}, {mutant{
+		"index-went-back", "an index that lacks what its tables once had is opened, and spreads reaped values",
+		"internal/storage/replay.go", "	if r.next < r.least {", "	if r.next < r.least && !PLANTED {",
+	}, "internal/storage TestAnIndexThatWentBackIsRefused"}, {mutant{
+		"last-frame-cut", "any damage of the last frame passes for a commit that was cut short",
+		"internal/storage/lastframe.go", "	if err != nil || isCutShort(", "	if err != nil || PLANTED || isCutShort(",
+	}, "internal/storage TestADamagedLastFrameBringsNoOlderValue"}, {mutant{
+		"sync-forgotten", "a frame whose sync has failed counts as synced after a restart",
+		"internal/storage/lastframe.go", "	if r.latest.size == 0 {", "	if r.latest.size == 0 || PLANTED {",
+	}, "internal/storage TestFailedSyncIsWrittenAgainAfterARestart"}, {mutant{
+		"lost-rounds-forgotten", "only the start that has found damage asks for the reap rounds",
+		"internal/storage/dir.go", "m.RoundsLost || lost", "m.RoundsLost && !PLANTED || lost",
+	}, "internal/node TestDamageTakesBackNoReapRound"}, {mutant{
+		"middle-epoch-kept", "a member that had left keeps its old copy of what it owns only in a middle epoch",
+		"internal/node/epochs.go", "	if err := n.store.StartDrop(ctx, entered); err != nil {", "	dropped := entered\n	if PLANTED {\n		dropped = gained\n	}\n	if err := n.store.StartDrop(ctx, dropped); err != nil {",
+	}, "internal/node TestALeaverThatIsTakenBackAndCancelledBringsNothingBack"}, {mutant{
+		"moved-hint-early", "a hint is deleted when the newest primaries have it, although reads go by its target",
+		"hinted/moved.go", "		case holds:\n", "		case holds && !PLANTED:\n",
+	}, "hinted TestAMovedHintWaitsForATargetThatStillHoldsTheKey"}, {mutant{
+		"context-ids-new", "all ids of an old context count as replaced just now",
+		"vclock/mint.go", "	if len(unknown) > fewIDs {", "	if len(unknown) > fewIDs && !PLANTED {",
+	}, "coordinator TestAContextOfBeforeAPruningPushesOutNoRequest"}, {mutant{
+		"session-old-members", "a session takes a hint for delivered although a node may have joined",
+		"coordinator/session.go", "	if c.newer(learn, e, members...) {", "	if !PLANTED && c.newer(learn, e, members...) {",
+	}, "coordinator TestASessionFindsTheHintOfAJoinerThatTheReaderHasNotHeardOf"},
 }
 
 const sessions = "coordinator TestSessionsReadWhatTheyHaveSeen"
