@@ -31,6 +31,8 @@ func seenBy(s shown, before vclock.Context, id vclock.WriteID) (context vclock.C
 		return s.Context, true
 	}
 	context = before
+	// A client that goes on with the context of each answer would gather ids for ever.
+	context.IDs = slices.DeleteFunc(slices.Clone(before.IDs), func(id vclock.WriteID) bool { return !slices.Contains(s.Context.IDs, id) })
 	for _, own := range slices.Concat(s.Live, s.Twins, s.Deleted) {
 		with := context.Vector.With(own.Dot)
 		if !isOwn(own) || slices.ContainsFunc(unseen, func(v vclock.Sibling) bool { return with.Covers(v.Dot) }) {
@@ -38,7 +40,7 @@ func seenBy(s shown, before vclock.Context, id vclock.WriteID) (context vclock.C
 		}
 		context.Vector, context.Stamp = with, max(context.Stamp, own.Stamp)
 		if at, found := slices.BinarySearchFunc(context.IDs, id, vclock.WriteID.Compare); id.Client && !found {
-			context.IDs = slices.Insert(slices.Clone(context.IDs), at, id)
+			context.IDs = slices.Insert(context.IDs, at, id)
 		}
 	}
 	return context, false

@@ -97,7 +97,7 @@ func wantNoSecondEffect(t *testing.T, policies []bool, story func(b *busyKey) Pu
 }
 
 // No node fails. A client reads a key that was written 70 times. The reaper prunes its vector. Somebody writes x, and replaces it. Then the
-// client writes with its context, which the pruned copy does not cover: so all 65 ids in it are noted again. They must not push out x, which is sent again.
+// client writes with its context, which the pruned copy does not cover: so the ids in it are noted again. They must not push out x, which is sent again.
 func TestAContextOfBeforeAPruningPushesOutNoRequest(t *testing.T) {
 	for _, prune := range []bool{false, true} {
 		t.Run(fmt.Sprint("pruned=", prune), func(t *testing.T) {
@@ -122,7 +122,7 @@ func TestAContextOfBeforeAPruningPushesOutNoRequest(t *testing.T) {
 }
 
 // A primary is away while a key is written 70 times, and a client reads it. x is written, and replaced. The primary is back, has no hint yet, and
-// coordinates the client's write: it notes the 65 ids of the context. They must not push out x, which is sent again.
+// coordinates the client's write: it notes the ids of the context. They must not push out x, which is sent again.
 func TestAReplicaThatIsBehindPushesOutNoRequest(t *testing.T) {
 	for _, away := range []bool{false, true} {
 		t.Run(fmt.Sprint("away=", away), func(t *testing.T) {
@@ -137,9 +137,7 @@ func TestAReplicaThatIsBehindPushesOutNoRequest(t *testing.T) {
 				b.update(a, 1)
 				b.comesBack(c)
 				time.Sleep(5 * time.Second)
-				req := b.request(old)
-				req.Write.ID = vclock.WriteID{} // it does not look first, so no repair is under way
-				b.send(c, req)
+				b.send(c, b.unnamed(old))
 				return x
 			})
 		})
@@ -162,12 +160,43 @@ func TestAContextHandsOnWhatOneReplicaNoted(t *testing.T) {
 		if _, err := k.put(a, k.request(k.read(a).Context)); err == nil {
 			k.t.Fatal("acknowledged by one replica")
 		}
-		z := k.request(k.read(a).Context)
-		z.Write.ID = vclock.WriteID{}
+		z := k.unnamed(k.read(a).Context)
 		k.comesBack(b)
 		k.cutOff(a)
 		time.Sleep(5 * time.Second)
 		k.send(b, z)
 		return x
 	})
+}
+
+// unnamed is a write without an Idempotency-Key: it does not look first, so no repair is under way.
+func (b *busyKey) unnamed(c vclock.Context) PutRequest {
+	req := b.request(c)
+	req.Write.ID = vclock.WriteID{}
+	return req
+}
+
+// No hour has more than 52 writes. While c is away, the key is written 50 times, and 50 minutes later x is. c is back, and coordinates the write that
+// replaces x: it must not note the 50 as new. Half an hour later, the key is written 50 times. x, 31 minutes old, is sent again.
+func TestRequestsOfAnEarlierHourPushOutNoRequest(t *testing.T) {
+	for _, away := range []bool{false, true} {
+		t.Run(fmt.Sprint("away=", away), func(t *testing.T) {
+			wantNoSecondEffect(t, []bool{false, true}, func(b *busyKey) PutRequest {
+				a, c := b.own[0], b.own[2]
+				if away {
+					b.cutOff(c)
+				}
+				b.update(a, 50)
+				time.Sleep(50 * time.Minute)
+				x := b.update(a, 1)
+				read := b.read(a).Context
+				b.comesBack(c)
+				time.Sleep(5 * time.Second)
+				b.send(c, b.unnamed(read))
+				time.Sleep(30 * time.Minute)
+				b.update(a, 50)
+				return x
+			})
+		})
+	}
 }

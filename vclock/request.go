@@ -21,7 +21,7 @@ var requestNode = [16]byte{'r', 'e', 'q', 'u', 'e', 's', 't'}
 // Where the write may have a dot of its own, and that is free, it is the same on every node that mints the request. So
 // whoever replaces one copy has replaced them all, also one that comes back from a node that was cut off.
 func (m Minter) dot(cur Record, w Write) (Dot, Own) {
-	if w.OwnDot && w.ID.Client && !w.LastWriteWins && cur.Context.requests() < m.Limits.Requests {
+	if w.OwnDot && w.ID.Client && !w.LastWriteWins && cur.Context.Merge(w.Context.Vector).requests() < m.Limits.Requests {
 		if d := w.requestDot(cmp.Or(w.Begin, m.Now)); !cur.Context.Covers(d) && !w.Context.Vector.Covers(d) {
 			return d, cur.Own
 		}

@@ -209,8 +209,8 @@ var tested = proofs{
 		"moved-hint-early", "a hint is deleted when the newest primaries have it, although reads go by its target",
 		"hinted/moved.go", "		case holds:\n", "		case holds && !PLANTED:\n",
 	}, "hinted TestAMovedHintWaitsForATargetThatStillHoldsTheKey"}, {mutant{
-		"context-ids-new", "all ids of an old context count as replaced just now",
-		"vclock/mint.go", "	if len(unknown) > fewIDs {", "	if len(unknown) > fewIDs && !PLANTED {",
+		"context-ids-new", "a context names all replaced requests, which count as replaced just now when it comes back",
+		"vclock/answer.go", "	for _, r := range o.Purge(since, contextNotes).Retired {", "	keep := contextNotes\n	if PLANTED {\n		keep = len(o.Retired)\n	}\n	for _, r := range o.Purge(since, keep).Retired {",
 	}, "coordinator TestAContextOfBeforeAPruningPushesOutNoRequest"}, {mutant{
 		"session-old-members", "a session takes a hint for delivered although a node may have joined",
 		"coordinator/session.go", "	if c.newer(learn, e, members...) {", "	if !PLANTED && c.newer(learn, e, members...) {",
