@@ -157,17 +157,14 @@ func refuser(err error) (id ring.NodeID, refused bool) {
 	return id, false
 }
 
-// newer waits until this node knows more of the epochs than e, as a node that refused a request made by e does. It asks some peers.
-func (c *Coordinator) newer(ctx context.Context, e *ring.Epochs, peers ...ring.NodeID) bool {
+// newer waits until this node knows more of the epochs than e, as a node that refused a request made by e does.
+func (c *Coordinator) newer(ctx context.Context, from ring.NodeID, e *ring.Epochs) bool {
 	if c.movedOn(e) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, learnTimeout)
 	defer cancel()
-	for _, from := range peers {
-		if from == c.deps.Self {
-			continue
-		}
+	if from != c.deps.Self {
 		c.work.Go(func() {
 			if err := c.deps.View.Learn(ctx, from, e.Newest().Epoch()+1); err != nil {
 				c.log.Debug("a newer epoch is not learnt", "peer", c.name(e)(from), "err", err)

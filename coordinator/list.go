@@ -40,7 +40,7 @@ func (c *Coordinator) list(ctx context.Context, req ListRequest) (ListPage, erro
 		var end string
 		var more bool
 		replies, err := c.gather(ctx, e, query, req.R)
-		if from, refused := refuser(err); refused && tries < epochTries && c.newer(ctx, e, from) {
+		if from, refused := refuser(err); refused && tries < epochTries && c.newer(ctx, from, e) {
 			tries++
 			continue
 		}

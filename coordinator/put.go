@@ -39,7 +39,7 @@ func (c *Coordinator) put(ctx context.Context, req PutRequest) (PutResult, error
 		}
 		a := putAttempt{c: c, epochs: e, req: req, outcome: outcome}
 		res, err := a.run(ctx)
-		if outcome = a.outcome; a.refuser == (ring.NodeID{}) || try == epochTries || !c.newer(ctx, e, a.refuser) {
+		if outcome = a.outcome; a.refuser == (ring.NodeID{}) || try == epochTries || !c.newer(ctx, a.refuser, e) {
 			return res, afterUncertain(err, outcome)
 		}
 	}

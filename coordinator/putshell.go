@@ -67,7 +67,7 @@ func (s *putShell) beginRound() {
 // again begins another round, after a refusal because of the epoch, if this node knows newer epochs by now.
 func (s *putShell) again(ctx context.Context) bool {
 	from := s.core.refuser()
-	if from == (ring.NodeID{}) || s.attempts == epochTries || !s.c.newer(ctx, s.op.epochs, from) {
+	if from == (ring.NodeID{}) || s.attempts == epochTries || !s.c.newer(ctx, from, s.op.epochs) {
 		return false
 	}
 	next, err := s.c.begin()

@@ -267,10 +267,14 @@ func (d *Dir) tablesHave(frame uint64) error {
 		return nil
 	}
 	err := d.mark(func(m *marker) { m.TablesFrame = frame })
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if isNoRoom(err) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}
 	return err
+}
+
+func isNoRoom(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
 // stopped notes durably that the store was closed with everything on the disk.

@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"slices"
 )
 
@@ -14,11 +15,18 @@ func (r *replay) end() error {
 	if err := r.reachedTables(); err != nil || r.last == nil {
 		return err
 	}
-	if r.writeAgain() != nil {
+	if err := r.writeAgain(); isNoRoom(err) { // a file system that copies on write needs some
+		return fmt.Errorf("%w: %w; make room", ErrFull, err)
+	} else if err != nil {
 		if err := r.miss(); err != nil {
 			return err
 		}
 	}
+	return r.lookBehind()
+}
+
+// lookBehind looks for a damaged frame behind the last good one of the segment that was read last.
+func (r *replay) lookBehind() error {
 	offset := r.last.end.Load()
 	size, err := r.last.file.Size()
 	if err != nil || size <= offset {
@@ -31,6 +39,7 @@ func (r *replay) end() error {
 	if err := r.miss(); err != nil {
 		return err
 	}
+	r.salvaged = true
 	return r.salvageEnd()
 }
 
@@ -56,7 +65,12 @@ func isCutShort(b []byte, offset int64, salt uint64) bool {
 	if len(b) < frameHeader {
 		return true
 	}
-	if hasWrongLength(b, salt) {
+	for i := range frameMagic { // a crash leaves each byte of the header as it should be, or zero
+		if b[i] != 0 && b[i] != frameMagic[i] {
+			return false
+		}
+	}
+	if binary.BigEndian.Uint32(b[4:]) > maxFrame || hasWrongLength(b, salt) {
 		return false
 	}
 	size := max(frameHeader, int(binary.BigEndian.Uint32(b[4:])), len(bytes.TrimRight(b, "\x00")))

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -165,5 +166,112 @@ func TestUnwrittenSectorsAreNoDamage(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func overwrite(t *testing.T, path string, offset int64, b []byte) {
+	t.Helper()
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if _, err := f.WriteAt(b, offset); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// oldThenNew leaves a crash image whose last frame, which is at begin, replaces the value of k.
+func oldThenNew(t *testing.T, k replica.Key, value string) (image, segment string, begin int64) {
+	t.Helper()
+	path, image := t.TempDir(), t.TempDir()
+	s, d := openTest(t, path, Options{Partitions: 4})
+	put(t, s, k, "old")
+	begin = s.journal.at.end.Load()
+	put(t, s, k, value)
+	segment = filepath.Join(image, journalName, segmentName(s.journal.at.id))
+	copyDir(t, path, image)
+	closeTest(t, s, d)
+	return image, segment, begin
+}
+
+// What a start salvages is in the memtable only. If no table gets it, the next start must salvage it again, or mark again.
+func TestSalvagedRecordsOutliveASecondKill(t *testing.T) {
+	for _, last := range []bool{false, true} {
+		t.Run(fmt.Sprint("last frame ", last), func(t *testing.T) {
+			path, image, second := t.TempDir(), t.TempDir(), t.TempDir()
+			k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
+			s, _ := openTest(t, path, Options{Partitions: 4})
+			put(t, s, k, "old")
+			begin := s.journal.at.end.Load()
+			put(t, s, k, "new")
+			peers := get(t, s, k).Record.Object
+			if !last {
+				put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "later"}, "v")
+			}
+			copyDir(t, path, image)
+			flipBit(t, filepath.Join(image, journalName, segmentName(s.journal.at.id)), begin+16)
+
+			var free atomic.Uint64
+			free.Store(12 << 20) // enough to open, too little for a table
+			s, _ = openTest(t, image, Options{Partitions: 4, Statfs: func(string) (uint64, uint64, error) { return free.Load(), 100 << 30, nil }})
+			if !s.MayHaveLost() {
+				t.Fatal("the damage was not noticed")
+			}
+			free.Store(50 << 30)
+			waitFor(t, "the partition is repaired", func() bool {
+				_, err := s.Merge(t.Context(), k, peers.Clone(), replica.MergeOptions{})
+				mark, since := s.Marks(1)
+				return err == nil && s.ClearMark(t.Context(), 1, mark, since) == nil
+			})
+			wantValueOrDoubt(t, s, k, "new")
+			copyDir(t, image, second)
+			s, _ = openTest(t, second, Options{Partitions: 4})
+			wantValueOrDoubt(t, s, k, "new")
+		})
+	}
+}
+
+// A crash leaves zeros in a header, never other bytes.
+func TestGarbageInTheLastHeader(t *testing.T) {
+	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
+	for _, n := range []int{8, 24, 100} {
+		t.Run(fmt.Sprint(n, " bytes"), func(t *testing.T) {
+			image, segment, begin := oldThenNew(t, k, "new")
+			overwrite(t, segment, begin, bytes.Repeat([]byte{0xa5}, n))
+			s, _ := openTest(t, image, Options{Partitions: 4})
+			wantValueOrDoubt(t, s, k, "new")
+		})
+	}
+}
+
+// The process is killed when it has made the file of the next segment. The frame before is damaged.
+func TestDamagedLastFrameBeforeAnEmptySegment(t *testing.T) {
+	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
+	image, segment, begin := oldThenNew(t, k, "new")
+	flipBit(t, segment, begin+16)
+	if err := os.WriteFile(filepath.Join(image, journalName, segmentName(2)), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s, _ := openTest(t, image, Options{Partitions: 4})
+	wantValueOrDoubt(t, s, k, "new")
+}
+
+// A file system that copies on write needs room to write a frame again. Nothing is lost by that.
+func TestNoRoomToWriteTheLastFrameAgain(t *testing.T) {
+	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
+	image, _, _ := oldThenNew(t, k, "new")
+	full := true
+	d, err := OpenDir(image, "test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s, err := Open(d, Options{Partitions: 4, segment: func(f segmentFile) segmentFile { return fullFile{f, &full} }}); err == nil {
+		closeTest(t, s, d)
+	}
+	d.Close()
+	s, _ := openTest(t, image, Options{Partitions: 4})
+	if mark, _ := s.Marks(1); mark != 0 {
+		t.Errorf("a whole journal has mark %v", mark)
 	}
 }

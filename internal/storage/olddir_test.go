@@ -149,3 +149,32 @@ func TestWrittenAfterAKilledUpgrade(t *testing.T) {
 		t.Errorf("%q: %v", all, err)
 	}
 }
+
+// The manifest of a directory of format 1 is cut short. The first start ends after badger has mended it.
+func TestCutManifestOfFormat1(t *testing.T) {
+	for _, failed := range []bool{false, true} {
+		t.Run(fmt.Sprint("first start fails ", failed), func(t *testing.T) {
+			dir := unpack(t, "datadir-v1.tar.gz")
+			manifest := filepath.Join(dir, dataName, index.Manifest)
+			info, err := os.Stat(manifest)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := os.Truncate(manifest, info.Size()-2); err != nil {
+				t.Fatal(err)
+			}
+			if failed { // dunlin.json cannot be written: the same as a kill just before
+				tmp := filepath.Join(dir, markerName+".tmp")
+				if err := os.Mkdir(tmp, 0o700); err != nil {
+					t.Fatal(err)
+				}
+				if err := tryOpen(dir, Options{Partitions: 4}); err == nil {
+					t.Fatal("it opened")
+				}
+				os.Remove(tmp)
+			}
+			s, _ := openTest(t, dir, Options{Partitions: 4})
+			wantValueOrDoubt(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "1"}, "v")
+		})
+	}
+}

@@ -68,6 +68,9 @@ func (s *Store) replayJournal() (lost bool, err error) {
 	}
 	j.next, j.told = r.next, from
 	j.synced.Store(r.next - 1) // all that was found was synced before
+	if r.salvaged {
+		j.next++ // until tables have what was salvaged, each start is to find the hole
+	}
 	j.collector.needed, j.collector.checkpoint, j.collector.frame = from.segment, from.segment, max(from.next, 1)
 	if !r.mayGoOn() || j.goOn(r.last) != nil {
 		if err := j.begin(next); err != nil {
@@ -97,6 +100,7 @@ type replay struct {
 	headless bool     // last has no header
 	ahead    bool     // the index's tables may refer to frames behind from, in the same segment
 	least    uint64   // the index's tables had all frames before this one; 0: no journal is known to have been there
+	salvaged bool     // the index got records of a damaged frame that no later frame shows to be missing
 	latest   extent   // the frame that was told last
 	// suspect notes durably that frames are lost.
 	suspect func() error
@@ -184,6 +188,11 @@ func (r *replay) segment(g *segment) error {
 	}
 	if lost {
 		if err := errors.Join(r.miss(), r.salvageEnd()); err != nil {
+			return err
+		}
+	}
+	if headless && r.last != nil {
+		if err := r.lookBehind(); err != nil {
 			return err
 		}
 	}

@@ -42,7 +42,7 @@ func TestStartsLeaveNoSegments(t *testing.T) {
 			end := s.journal.at.end.Load()
 			f, err := os.OpenFile(strings.Replace(s.journal.at.file.Name(), path, image, 1), os.O_RDWR, 0)
 			if err == nil {
-				_, err = f.WriteAt([]byte(frameMagic+strings.Repeat("half a frame", 1000)), end)
+				_, err = f.WriteAt([]byte(frameMagic+"\x00\x00\x60\x00"+strings.Repeat("half a frame", 1000)), end)
 				err = errors.Join(err, f.Close())
 			}
 			if err != nil {

@@ -184,36 +184,47 @@ func (s *Store) prepare() (path string, err error) {
 	if s.keepsNothing() {
 		return "", nil
 	}
-	if s.dir.disk == nil {
-		path = s.dir.data()
-		if err := makeDir(path); err != nil {
-			return "", unusable(s.dir.path, err)
-		}
-		if err := makeDir(s.dir.journal()); err != nil {
-			return "", unusable(s.dir.path, err)
-		}
-		// As much as the index had in memory, it is told again.
-		if err := roomToOpen(path, index.LogBytes(path), s.opt.Statfs); err != nil {
-			return "", err
-		}
-		if err := s.upgradeLogs(path); err != nil {
-			return "", err
-		}
-		if err := s.dir.adopt(); err != nil {
-			return "", err
-		}
-		// What a killed process left has to be on the disk: without that, what is acknowledged because it is there already
-		// could still be lost to a power cut.
-		if err := errors.Join(index.RemoveLogs(path), syncFiles(path), syncFiles(s.dir.journal())); err != nil {
-			return "", unusable(s.dir.path, err)
-		}
+	s.lost = s.dir.Identity().MayHaveLost
+	if s.dir.disk != nil {
+		return "", s.noteLoss()
 	}
-	if s.lost = s.dir.Identity().MayHaveLost; s.lost {
-		if err := s.dir.suspect(); err != nil {
-			return "", unusable(s.dir.path, err)
-		}
+	path = s.dir.data()
+	if err := makeDir(path); err != nil {
+		return "", unusable(s.dir.path, err)
+	}
+	if err := makeDir(s.dir.journal()); err != nil {
+		return "", unusable(s.dir.path, err)
+	}
+	// As much as the index had in memory, it is told again.
+	if err := roomToOpen(path, index.LogBytes(path), s.opt.Statfs); err != nil {
+		return "", err
+	}
+	if err := s.noteLoss(); err != nil {
+		return "", err
+	}
+	if err := s.upgradeLogs(path); err != nil {
+		return "", err
+	}
+	if err := s.dir.adopt(); err != nil {
+		return "", err
+	}
+	// What a killed process left has to be on the disk: without that, what is acknowledged because it is there already
+	// could still be lost to a power cut.
+	if err := errors.Join(index.RemoveLogs(path), syncFiles(path), syncFiles(s.dir.journal())); err != nil {
+		return "", unusable(s.dir.path, err)
 	}
 	return path, nil
+}
+
+// noteLoss notes durably if the last run may have lost something. It comes before the index is opened, which may mend what showed that.
+func (s *Store) noteLoss() error {
+	if !s.lost {
+		return nil
+	}
+	if err := s.dir.suspect(); err != nil {
+		return unusable(s.dir.path, err)
+	}
+	return nil
 }
 
 // openJournal opens the journal, and tells the index what it lacks. damaged: the journal has lost acknowledged writes.
