@@ -11,9 +11,9 @@ import (
 )
 
 // A hint is moved when its target is no primary of the key in the newest epoch: it left, was removed or replaced, or the
-// partition went elsewhere. It is an acknowledged write all the same, so it goes to all present primaries instead, and
-// is deleted when all of them have stored exactly it. While the target still holds the key in an older epoch that lives, the
-// hint waits for the target, too: reads go by that epoch yet, and the change may be taken back.
+// partition went elsewhere. It is an acknowledged write all the same, so it goes to the primaries of all live epochs instead, and
+// is deleted when all of them have stored exactly it. Those of the newest epoch are not enough: reads go by an older one yet, and
+// the change may be taken back.
 
 // hasMoved reports whether hints are held for a target that are moved.
 func (w *Worker) hasMoved(e *ring.Epochs, id ring.NodeID) bool {
@@ -36,16 +36,11 @@ func moved(e *ring.Epochs, t *replica.HintTarget) bool {
 func (w *Worker) move(ctx context.Context, b batch, hints []replica.Hint) outcome {
 	by := make(map[ring.NodeID][]int) // places in hints, by receiver
 	var receivers []ring.NodeID
-	waits := make([]bool, len(hints))
 	for i, h := range hints {
-		to := b.e.Newest().Primaries(h.Key.Partition)
-		switch holds := isMember(b.e, b.t.id) && b.e.Holds(h.Key.Partition, b.t.id); {
-		case holds && b.direct:
-			to = append(slices.Clone(to), b.t.id)
-		case holds:
-			waits[i] = true
-		}
-		for _, id := range to {
+		for _, id := range b.e.Holders(h.Key.Partition) {
+			if b.e.Removed(id) {
+				continue
+			}
 			if by[id] == nil {
 				receivers = append(receivers, id)
 			}
@@ -53,6 +48,7 @@ func (w *Worker) move(ctx context.Context, b batch, hints []replica.Hint) outcom
 		}
 	}
 	statuses := make([]status, len(hints)) // the worst answer of all receivers
+	waits := make([]bool, len(hints))
 	text := ""
 	var failure error
 	for _, id := range receivers {

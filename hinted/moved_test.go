@@ -359,7 +359,7 @@ func TestAHintThatIsStoredAfterTheNextEpochHasSettledIsKept(t *testing.T) {
 	}
 }
 
-// The target is down while a change takes its partitions away. Reads still go by it, and the new primaries may be removed again: the hints must stay for it.
+// The target is down while a change takes its partitions away. Reads still go by it, and the new primaries may be removed again: the hints must stay for it, and not be sent to the others again and again.
 func TestAMovedHintWaitsForATargetThatStillHoldsTheKey(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, 5)
@@ -371,13 +371,29 @@ func TestAMovedHintWaitsForATargetThatStillHoldsTheKey(t *testing.T) {
 		x := w.worker()
 		defer x.Close()
 		time.Sleep(2 * time.Minute)
-		w.everyPrimaryHas(next, ks, 10)
-		if held := w.store.count(target); held != len(ks) {
-			t.Fatalf("%d of %d hints are left for the target", held, len(ks))
+		if held, calls := w.store.count(target), len(w.seen("")); held != len(ks) || calls > 0 {
+			t.Fatalf("%d of %d hints are left for the target, after %d calls", held, len(ks), calls)
 		}
 		w.up(target, true)
 		x.Kick(target)
 		w.drained(time.Minute, target)
 		w.holds(target, ks, 10)
+		w.everyPrimaryHas(next, ks, 10)
+	})
+}
+
+// The target has left with epoch 2, and its hints are not delivered yet when epoch 3 begins. Reads go by epoch 2.
+func TestAMovedHintReachesThePrimariesThatAreRead(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 8)
+		target := node(1)
+		ks := w.hint(target, 50, 10)
+		base, next := layoutOf(t, 2, 0, 2, 3), layoutOf(t, 3, 0, 2, 3, 4, 5, 6, 7)
+		w.atEpochs(3, nil, base, next)
+		w.up(target, false)
+		x := w.worker()
+		defer x.Close()
+		w.drained(time.Minute, target)
+		w.everyPrimaryHas(base, ks, 10)
 	})
 }

@@ -149,9 +149,9 @@ func (w *Worker) batch(ctx context.Context, b batch) bool {
 		switch {
 		case h.Key.Partition < 0 || h.Key.Partition >= b.e.Partitions():
 		case !b.e.Newest().IsPrimary(h.Key.Partition, t.id):
-			if b.direct || !b.e.Holds(h.Key.Partition, t.id) || !isMember(b.e, t.id) || !w.deps.View.Alive(t.id) {
+			if b.direct || !b.e.Holds(h.Key.Partition, t.id) || !isMember(b.e, t.id) {
 				moved = append(moved, h)
-			} // else it has just come alive, and is due soon
+			} // else the hint waits for its target, and would be sent to the others in each pass
 		case b.direct:
 			send = append(send, h)
 		}

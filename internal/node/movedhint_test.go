@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The only primary of a key is down, and a fallback acknowledges a write. A node joins, gets the hint, and is given up before it ever was
+// The only primary of a key is down, and a fallback acknowledges a write. A node joins that is to own the key, and is given up before it ever was
 // read from. It has acknowledged nothing to a client, and all that have are alive.
 func TestAJoinerThatIsRemovedTakesNoHintWithIt(t *testing.T) {
 	t.Parallel()
@@ -43,7 +43,7 @@ func TestAJoinerThatIsRemovedTakesNoHintWithIt(t *testing.T) {
 	hints := nodes[0].handoff.Pending()
 	joiner := start(t, cfgs[3])
 	ready(t, joiner)
-	for i := 0; i < 25 && nodes[0].handoff.Pending() == hints; i++ { // the joiner gets the hints
+	for i := 0; i < 25 && nodes[0].handoff.Pending() == hints; i++ { // the hints would go to the joiner
 		<-time.After(200 * time.Millisecond)
 	}
 	down(joiner)

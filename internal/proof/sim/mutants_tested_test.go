@@ -206,9 +206,9 @@ var tested = proofs{
 		"middle-epoch-kept", "a member that had left keeps its old copy of what it owns only in a middle epoch",
 		"internal/node/epochs.go", "	if err := n.store.StartDrop(ctx, entered); err != nil {", "	dropped := entered\n	if PLANTED {\n		dropped = gained\n	}\n	if err := n.store.StartDrop(ctx, dropped); err != nil {",
 	}, "internal/node TestALeaverThatIsTakenBackAndCancelledBringsNothingBack"}, {mutant{
-		"moved-hint-early", "a hint is deleted when the newest primaries have it, although reads go by its target",
-		"hinted/moved.go", "		case holds:\n", "		case holds && !PLANTED:\n",
-	}, "hinted TestAMovedHintWaitsForATargetThatStillHoldsTheKey"}, {mutant{
+		"moved-hint-early", "a hint is deleted when the newest primaries have it, although reads go by others",
+		"hinted/moved.go", "			if b.e.Removed(id) {", "			if b.e.Removed(id) || PLANTED && !b.e.Newest().IsPrimary(h.Key.Partition, id) {",
+	}, "hinted TestAMovedHintReachesThePrimariesThatAreRead"}, {mutant{
 		"context-ids-new", "a context names all replaced requests, which count as replaced just now when it comes back",
 		"vclock/answer.go", "	for _, r := range o.Purge(since, contextNotes).Retired {", "	keep := contextNotes\n	if PLANTED {\n		keep = len(o.Retired)\n	}\n	for _, r := range o.Purge(since, keep).Retired {",
 	}, "coordinator TestAContextOfBeforeAPruningPushesOutNoRequest"}, {mutant{
