@@ -174,8 +174,11 @@ func (s *clientSession) listed(r asked, n int) asked {
 	for _, x := range s.Names {
 		least = min(max(least, x.Late+1), n)
 	}
-	if least <= r.k {
+	switch {
+	case least <= r.k:
 		return r
+	case least == n: // the listing may come to go by an epoch with more replicas
+		return asked{least, coordinator.All}
 	}
 	return asked{least, least}
 }

@@ -163,7 +163,7 @@ func TestAListingInASession(t *testing.T) {
 	w := newWorld(t, Options{})
 	text := w.do("PUT", "/kv/b/k?w=1", "v", headerSession, "new").Header().Get(headerSession)
 	w.want(200, "GET", "/kv/b?r=1", "", headerSession, text)
-	if got := w.kv.lists[len(w.kv.lists)-1].R; got != 3 {
+	if got := w.kv.lists[len(w.kv.lists)-1].R; got != coordinator.All {
 		t.Errorf("r=%d", got)
 	}
 	w.want(200, "GET", "/kv/b?r=1", "")

@@ -93,6 +93,8 @@ type View interface {
 	Begin() (e *ring.Epochs, done func())
 	// Learn returns nil once this node knows the epoch or a later one, which it asks of another node.
 	Learn(ctx context.Context, from ring.NodeID, epoch uint64) error
+	// HeardBy asks a member, which may be this node, for the newest epoch that it knows to be decided.
+	HeardBy(ctx context.Context, member ring.NodeID) (uint64, error)
 	// Alive reports whether a node answers.
 	Alive(ring.NodeID) bool
 }

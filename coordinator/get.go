@@ -41,7 +41,7 @@ func (c *Coordinator) get(ctx context.Context, req GetRequest) (GetResult, error
 		if res.torn && try < epochTries {
 			continue
 		}
-		if from, refused := refuser(err); !refused || try == epochTries || !c.newer(ctx, e, from) {
+		if from, refused := refuser(err); !refused || try == epochTries || !c.newer(ctx, from, e) {
 			return res, err
 		}
 	}
@@ -123,8 +123,9 @@ func (c *Coordinator) read(ctx context.Context, e *ring.Epochs, req GetRequest) 
 		var lacking bool
 		lacking, err = s.heed(ctx, &req)
 		degraded = degraded || lacking
-		if lacking && s.noHints() {
-			return c.readDelivered(ctx, e, req, n)
+		if lacking && s.noHints() && c.noLaterEpoch(ctx, e) {
+			req.Seen = deliveredSince(req.Seen, n)
+			return c.read(ctx, e, req)
 		}
 	}
 	if err != nil {

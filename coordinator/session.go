@@ -3,6 +3,8 @@ package coordinator
 import (
 	"context"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/session"
@@ -86,20 +88,24 @@ func (s *getShell) noHints() bool {
 	return !slices.ContainsFunc(s.core.replicas, func(r getReplica) bool { return r.fallback && r.failure.word != wordNoHint })
 }
 
-// readDelivered reads again when no member of e has a hint for a write that only hints held. A node that has joined since may have it, so the members are
-// asked for a later epoch first. The key has n primaries.
-func (c *Coordinator) readDelivered(ctx context.Context, e *ring.Epochs, req GetRequest, n int) (GetResult, error) {
-	var members []ring.NodeID
-	for _, m := range e.Members() {
-		members = append(members, m.ID)
-	}
-	learn, cancel := context.WithTimeout(ctx, patienceOf(ctx)/2)
+// noLaterEpoch reports whether all members of e say that they know of no later epoch. Otherwise a node may have joined that has a hint.
+func (c *Coordinator) noLaterEpoch(ctx context.Context, e *ring.Epochs) bool {
+	ctx, cancel := context.WithTimeout(ctx, patienceOf(ctx))
 	defer cancel()
-	if c.newer(learn, e, members...) {
-		return c.get(ctx, req)
+	var asking sync.WaitGroup
+	var doubt atomic.Bool
+	for _, m := range e.Members() {
+		if e.Removed(m.ID) {
+			continue
+		}
+		asking.Go(func() {
+			if epoch, err := c.deps.View.HeardBy(ctx, m.ID); err != nil || epoch > e.Newest().Epoch() {
+				doubt.Store(true)
+			}
+		})
 	}
-	req.Seen = deliveredSince(req.Seen, n)
-	return c.read(ctx, e, req)
+	asking.Wait()
+	return !doubt.Load()
 }
 
 // deliveredSince returns what a session has seen, for another read when no node has a hint any more: of what only hints held, one of the n
@@ -133,6 +139,9 @@ func (s *getShell) widen(ctx context.Context) error {
 
 // mayLack counts the primaries that are not known to hold a sibling, of the sibling and in the live ring where they are most.
 func (s *getShell) mayLack(o vclock.Object) (late int) {
+	if len(o.Siblings) > 0 && s.c.movedOn(s.epochs) { // new primaries may have been filled before a sibling came
+		return session.OnlyHints
+	}
 	p := s.key.Partition
 	for _, ring := range groupRings(s.epochs, p) {
 		for _, x := range o.Siblings {

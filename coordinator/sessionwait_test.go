@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -101,6 +102,76 @@ func TestASessionDoesWithoutAReplicaThatHangsAfterFallbacksWereAsked(t *testing.
 		got, err := other.c.Get(ctx, GetRequest{Bucket: "b", Key: "k", R: 1, Sloppy: true, Hears: session.All})
 		if waited := time.Since(began); err != nil || !got.Degraded || waited >= 5*time.Second {
 			t.Errorf("degraded %v after %s, %v", got.Degraded, waited, err)
+		}
+	})
+}
+
+// end lets the older epoch end: the primary that has lost the key drops it.
+func (c *change) end() {
+	c.know(c.live(2, c.next))
+	c.gone.mu.Lock()
+	defer c.gone.mu.Unlock()
+	delete(c.gone.records, c.gone.key(c.key))
+}
+
+// A session's read begins by epoch 1 alone, and its messages are slow. Meanwhile epoch 2 settles, the new owner is filled, and a write
+// is acknowledged that the new owner misses. The read finds it on all old primaries, and the session must keep its name all the same: then the change ends.
+func TestASessionNamesWhatItReadWhileAChangeBegan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newChange(t)
+		defer c.close()
+		c.know(c.live(1, c.old))
+		var asked *testNode
+		for _, m := range c.old.Members() {
+			if n := c.nodes[m.ID[0]-1]; n != c.gone && !slices.Contains(c.stay, n) {
+				asked = n
+			}
+		}
+		c.setFault(func(from, to int, endpoint string) *fault {
+			switch {
+			case endpoint == EndpointRead && from == asked.index:
+				return &fault{delay: time.Second}
+			case endpoint == EndpointMerge && to == c.gained.index:
+				return &fault{lost: true}
+			}
+			return nil
+		})
+		go func() {
+			time.Sleep(900 * time.Millisecond)
+			c.know(c.live(2, c.old, c.next))
+			if _, err := c.write(c.stay[0], PutRequest{}); err != nil {
+				t.Error(err)
+			}
+		}()
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		got, err := asked.c.Get(ctx, GetRequest{Bucket: "b", Key: c.key, R: 3, Sloppy: true, Hears: session.One})
+		if err != nil || len(values(got.Object)) != 1 {
+			t.Fatalf("%+v, %v: the test shows nothing", got, err)
+		}
+		client := newReader(c.world)
+		client.saw(c.key, got.Object)
+		client.session = client.session.With(client.session.After(session.Answer{Key: keyOf(c.key), Object: got.Object, Late: got.Late, Read: true}))
+		c.end()
+		if client.get(c.gained, c.key); client.behind > 0 {
+			t.Errorf("late %d; %d reads, %d behind, %d degraded", got.Late, client.reads, client.behind, client.doubts)
+		}
+	})
+}
+
+// All nodes are well and know the one epoch. The session names a write that only hints held, and that was reaped since.
+func TestASessionWaitsForNoEpochThatNobodyKnows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 5)
+		defer w.close()
+		own, _ := w.primaries("k")
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		began := time.Now()
+		seen := []session.Name{{Key: keyOf("k"), Actor: 1, Counter: 1, Late: session.OnlyHints}}
+		_, err := own[0].c.Get(ctx, GetRequest{Bucket: "b", Key: "k", R: 1, Sloppy: true, Seen: seen, Hears: session.One})
+		if waited := time.Since(began); err != nil || waited > 100*time.Millisecond {
+			t.Errorf("%v after %s", err, waited)
 		}
 	})
 }

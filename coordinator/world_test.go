@@ -177,6 +177,13 @@ func (n *testNode) Learn(ctx context.Context, from ring.NodeID, epoch uint64) er
 	return nil
 }
 
+func (n *testNode) HeardBy(_ context.Context, member ring.NodeID) (uint64, error) {
+	if !n.Alive(member) {
+		return 0, errors.New("down")
+	}
+	return n.w.nodes[member[0]-1].Epochs().Newest().Epoch(), nil
+}
+
 func (n *testNode) Alive(id ring.NodeID) bool {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()

@@ -421,6 +421,18 @@ func (c *Cluster) Heard() uint64 {
 	return c.heardLocked()
 }
 
+// HeardBy asks a member, which may be this node, for its Heard. This node hears of that epoch, too.
+func (c *Cluster) HeardBy(ctx context.Context, member ring.NodeID) (uint64, error) {
+	if member == c.cfg.Self {
+		return c.Heard(), nil
+	}
+	s, err := c.askLive(ctx, member)
+	if err != nil {
+		return 0, err
+	}
+	return s.newest().Epoch, nil
+}
+
 func (c *Cluster) heardLocked() (epoch uint64) {
 	if c.layout != nil {
 		epoch = c.layout.Epoch

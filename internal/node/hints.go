@@ -55,10 +55,10 @@ func (h hints) dropped(ctx context.Context, target ring.NodeID, k replica.Key, e
 	return fmt.Errorf("%w: %w", coordinator.ErrFull, err)
 }
 
-// Get implements coordinator.Hints. The hints of an older copy may be of keys that were removed for good.
+// Get implements coordinator.Hints. The hints of an older copy may be of keys that were removed for good. Nor may it say that it has none.
 func (h hints) Get(k replica.Key) (replica.Copy, bool, error) {
-	if h.verified.outOfService() != nil {
-		return replica.Copy{}, false, nil
+	if err := h.verified.refusal(); err != nil {
+		return replica.Copy{}, false, err
 	}
 	o, found, round, err := h.store.HintsOf(k)
 	if err != nil || !found {

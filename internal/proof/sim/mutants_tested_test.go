@@ -156,7 +156,7 @@ var tested = proofs{
 		"coordinator/session.go", "|| refused)", "|| refused && !PLANTED)",
 	}, "coordinator TestASessionWaitsForTheNewLayout"}, {mutant{
 		"session-hints-for-ever", "a session waits for a hint that was delivered and reaped",
-		"coordinator/get.go", "		if lacking && s.noHints() {", "		if lacking && s.noHints() && !PLANTED {",
+		"coordinator/get.go", "		if lacking && s.noHints() &&", "		if lacking && s.noHints() && !PLANTED &&",
 	}, "coordinator TestASessionKnowsThatAHintIsReaped"}, {mutant{
 		"session-forgets", "a degraded answer makes a session forget what it lacked",
 		"internal/session/session.go", "(!a.Degraded || o.KnownTo(a.Object.Context))", "(PLANTED || !a.Degraded || o.KnownTo(a.Object.Context))",
@@ -213,7 +213,7 @@ var tested = proofs{
 		"vclock/answer.go", "	for _, r := range o.Purge(since, contextNotes).Retired {", "	keep := contextNotes\n	if PLANTED {\n		keep = len(o.Retired)\n	}\n	for _, r := range o.Purge(since, keep).Retired {",
 	}, "coordinator TestAContextOfBeforeAPruningPushesOutNoRequest"}, {mutant{
 		"session-old-members", "a session takes a hint for delivered although a node may have joined",
-		"coordinator/session.go", "	if c.newer(learn, e, members...) {", "	if !PLANTED && c.newer(learn, e, members...) {",
+		"coordinator/session.go", "	return !doubt.Load()", "	return !doubt.Load() || PLANTED",
 	}, "coordinator TestASessionFindsTheHintOfAJoinerThatTheReaderHasNotHeardOf"},
 }
 
