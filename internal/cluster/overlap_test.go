@@ -195,7 +195,12 @@ func TestALeaveIsTakenBackByAMemberThatStays(t *testing.T) {
 // A member leaves, and is cut off before it hears that the leave has ended. The others may remove keys without it from then on. Then a
 // cancellation is decided that had begun earlier, and the member learns that by asking for a change of its own. It must not go on as if
 // the leave had never ended.
-func TestALeaverThatIsTakenBackKnowsThatItHadLeft(t *testing.T) {
+func TestALeaverThatIsTakenBackKnowsThatItHadLeft(t *testing.T) { leaverLearnsAChange(t, true) }
+
+// The same with another change. The member must not tell others that the epoch with its old copy lives beside the new one: a joiner would be filled from it.
+func TestALeaverRevivesNoEpoch(t *testing.T) { leaverLearnsAChange(t, false) }
+
+func leaverLearnsAChange(t *testing.T, takenBack bool) {
 	inWorld(t, func(t *testing.T, w *world) {
 		cfgs, nodes := w.members(4)
 		w.kill(nodes[3])
@@ -224,7 +229,11 @@ func TestALeaverThatIsTakenBackKnowsThatItHadLeft(t *testing.T) {
 			t.Fatal("it has heard that the leave has ended")
 		}
 		back := func(newest ring.Layout, _ []ring.Layout) (ring.Layout, error) { return newest.Back(before) }
-		if _, err := nodes[0].Change(t.Context(), "cancel", back); err != nil {
+		members := nodes
+		if !takenBack {
+			members = stay
+			apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
+		} else if _, err := nodes[0].Change(t.Context(), "cancel", back); err != nil {
 			t.Fatal(err)
 		}
 		w.awaitDown([]*Cluster{d}, stay...)
@@ -237,8 +246,11 @@ func TestALeaverThatIsTakenBackKnowsThatItHadLeft(t *testing.T) {
 		if _, err := d.Apply(ctx, Request{Action: ActionRemove, Node: "c"}); err == nil {
 			t.Fatal("the removal was made")
 		}
+		if s := d.decidedState(); s.layouts[0].Epoch == 1 && s.newest().Epoch == 3 {
+			t.Error("it tells others that epoch 1 lives beside epoch 3")
+		}
 		w.together()
-		w.awaitEpoch(time.Minute, 3, nodes...)
+		w.awaitEpoch(time.Minute, 3, members...)
 		if kept.Load() {
 			t.Error("it has prepared for epoch 3 as if epoch 1 still lived")
 		}

@@ -296,9 +296,8 @@ func (c *Cluster) hearDecided(value []byte) error {
 	if len(s.layouts) == 0 || l.Epoch != s.newest().Epoch+1 {
 		return nil // an older one; a later one is asked for
 	}
-	_, stayed := s.newest().Member(c.cfg.Self)
-	if _, is := l.Member(c.cfg.Self); is && !stayed {
-		return nil // its leave is taken back, and may have ended before: the others tell which epochs live
+	if _, stays := s.newest().Member(c.cfg.Self); !stays {
+		return nil // its leave may have ended before: the others tell which epochs live
 	}
 	s.layouts = append(s.layouts, l)
 	c.offer(s)
