@@ -10,9 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/memberlist"
+
 	"github.com/dunlindb/dunlin/internal/paxos"
 	"github.com/dunlindb/dunlin/ring"
-	"github.com/hashicorp/memberlist"
 )
 
 // Cluster is one node's part in the cluster. Its methods are safe for concurrent use.
@@ -147,7 +148,7 @@ func New(cfg Config) (*Cluster, error) {
 		fatal:      make(chan error, 1),
 		startTable: startTable{seen: map[ring.NodeID]uint64{}, frames: map[ring.NodeID]uint64{}},
 		peerTable: peerTable{
-			peers: map[ring.NodeID]*peer{}, copies: map[ring.NodeID]uint64{}, bodies: map[ring.NodeID]*body{}, want: map[string]bool{}, logged: map[string]time.Time{},
+			peers: map[ring.NodeID]*peer{}, copies: map[ring.NodeID]refusedStart{}, bodies: map[ring.NodeID]*body{}, want: map[string]bool{}, logged: map[string]time.Time{},
 		},
 		voterState: voterState{greeted: map[ring.NodeID][]uint64{}, metSince: map[ring.NodeID]uint64{}, meeting: map[ring.NodeID]bool{}},
 		epochView:  epochView{changed: make(chan struct{})},

@@ -120,7 +120,7 @@ func (c *Cluster) checkFork() {
 	fork := ""
 	for _, id := range slices.SortedFunc(maps.Keys(c.peers), ring.NodeID.Compare) {
 		p := c.peers[id]
-		if !p.alive || !c.state.member(id) || p.meta.Epoch != c.layout.Epoch || p.meta.Layout == c.layoutHash || p.meta.Start == c.copies[id] {
+		if !p.alive || !c.state.member(id) || p.meta.Epoch != c.layout.Epoch || p.meta.Layout == c.layoutHash || p.meta.Start == c.copies[id].start {
 			continue
 		}
 		if p.seen == p.meta.Layout && p.ours || p.seen != p.meta.Layout && len(c.layout.Encode()) > maxLayoutLen {

@@ -91,24 +91,34 @@ func (c *Cluster) Verify(id ring.NodeID, raw []byte) error {
 		return fmt.Errorf("hello: %w", err)
 	}
 	err = c.verify(id, h)
+	older := errors.Is(err, ErrRolledBack) && c.storedMore(id, h)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.copies, id)
-	switch {
+	switch start := h.Starts[len(h.Starts)-1]; {
 	case err == nil:
 		c.greeted[id] = h.Starts
 	case errors.Is(err, ErrRolledBack):
-		c.copies[id] = h.Starts[len(h.Starts)-1]
+		c.copies[id] = refusedStart{start, older && !slices.Contains(c.greeted[id], start)}
 		c.checkCopies()
 	}
 	return err
 }
 
-// restoredLocked reports whether this node refuses a member as a copy that was put back. Such a copy has a new start. A start that this node has accepted,
-// or an earlier one, is refused, too, but mostly its handshake has only come late. mu is held.
-func (c *Cluster) restoredLocked(m ring.Member) bool {
-	start := c.copies[m.ID]
-	return start != 0 && !slices.Contains(c.greeted[m.ID], start)
+// refusedStart is a start of a peer that this node refuses as a copy.
+type refusedStart struct {
+	start uint64
+	// restored: its directory was put back. Not so if only gossip knows a later start, or if this node has accepted a successor of this one: mostly the
+	// handshake has only come late then.
+	restored bool
+}
+
+// storedMore reports whether this node has stored a start or a frame of a peer that its hello lacks.
+func (c *Cluster) storedMore(id ring.NodeID, h *hello) bool {
+	c.seenMu.Lock()
+	defer c.seenMu.Unlock()
+	held, known := c.seen[id]
+	return known && (!slices.Contains(h.Starts, held) || held != h.Starts[len(h.Starts)-1] && c.compareFrames(id, h) != nil)
 }
 
 // checkCopies has this node serve no more if it takes most members for copies: mostly the cluster was restored, and this directory was not. It would
@@ -119,7 +129,7 @@ func (c *Cluster) checkCopies() {
 	}
 	refused := 0
 	for _, m := range c.layout.Members {
-		if c.restoredLocked(m) {
+		if c.copies[m.ID].restored {
 			refused++
 		}
 	}
@@ -133,7 +143,7 @@ func (c *Cluster) checkCopies() {
 func (c *Cluster) knowsBetter(id ring.NodeID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.copies[id] != 0 && c.metMostLocked()
+	return c.copies[id].restored && c.metMostLocked()
 }
 
 // InDoubt reports whether this node takes members for copies, and most members have not accepted it. A copy that is stopped counts, too: perhaps the
@@ -141,7 +151,8 @@ func (c *Cluster) knowsBetter(id ring.NodeID) bool {
 func (c *Cluster) InDoubt() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.layout != nil && !c.metMostLocked() && slices.ContainsFunc(c.layout.Members, c.restoredLocked)
+	return c.layout != nil && !c.metMostLocked() &&
+		slices.ContainsFunc(c.layout.Members, func(m ring.Member) bool { return c.copies[m.ID].restored })
 }
 
 // metMost reports whether most members have accepted this start.

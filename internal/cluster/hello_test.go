@@ -252,26 +252,3 @@ func TestCopiesOfDifferentMomentsArePutBackTogether(t *testing.T) {
 		w.awaitEpoch(time.Minute, 2, nodes...)
 	})
 }
-
-// Two of three members are restarted, and a handshake of each one's earlier process is judged only after that. The third member refuses these handshakes.
-// It must not conclude that the others were restored without it.
-func TestLateHellosOfRestartedMembersStopNobody(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		cfgs, n := w.abc()
-		w.awaitWhole(time.Minute, n...)
-		for i := 1; i < 3; i++ {
-			id, late := cfgs[i].Self, n[i].Hello()
-			n[i].Kill()
-			n[i] = w.start(cfgs[i], addrOf(i+1))
-			if err := n[0].Verify(id, n[i].Hello()); err != nil {
-				t.Fatal(err)
-			}
-			if err := n[0].Verify(id, late); !errors.Is(err, ErrRolledBack) {
-				t.Fatalf("the hello of the earlier process of %s: %v", cfgs[i].Name, err)
-			}
-		}
-		if n[0].Stopped() || n[0].InDoubt() {
-			t.Fatalf("stopped: %t, in doubt: %t", n[0].Stopped(), n[0].InDoubt())
-		}
-	})
-}

@@ -189,8 +189,8 @@ func (c *Cluster) stopServingLocked(reason string) {
 // peerTable is what gossip shows of this node and of others.
 type peerTable struct {
 	peers        map[ring.NodeID]*peer
-	copies       map[ring.NodeID]uint64 // starts of peers that this node refuses as copies
-	dirty        bool                   // peers changed since they were stored
+	copies       map[ring.NodeID]refusedStart
+	dirty        bool // peers changed since they were stored
 	bodies       map[ring.NodeID]*body
 	want         map[string]bool // gossip addresses to exchange states with although they seem alive
 	published    meta
