@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 // prune does to the key b/k what the reaper does: from 24 entries on, if 12 can go.
@@ -83,5 +85,36 @@ func TestAChainOfContextsStaysAContext(t *testing.T) {
 	c.put("/kv/b/k", "other", headerIdempotency, "other")
 	for range 1100 {
 		c.next()
+	}
+}
+
+// On a busy key, requests get dots of their coordinators. Replica c misses a DELETE and a PUT that a coordinates. Beside an unseen sibling, the context of
+// the PUT's answer covers the tombstone, an earlier dot of the same actor, and must name its request: c coordinates the client's next write, which
+// removes the tombstone everywhere. The DELETE is sent again.
+func TestAnAnswerNamesTheTombstonesThatItCovers(t *testing.T) {
+	for _, earlier := range []int{3, 64} {
+		t.Run(fmt.Sprint(earlier, " earlier writes"), func(t *testing.T) {
+			w := newWorld(t, Options{})
+			id := [2]string{"b", "k"}
+			for i := range earlier {
+				w.clock = w.clock.Add(time.Second)
+				w.put("/kv/b/k?replace=true", "old", headerIdempotency, fmt.Sprint("id", i))
+			}
+			c := vclock.Record{Object: w.kv.records[id].Object}
+			throughC := func(write func()) { // a gets c's write
+				a := w.kv.records[id]
+				w.kv.records[id] = c
+				write()
+				c = w.kv.records[id]
+				w.kv.records[id] = a.Absorb(c.Object)
+			}
+			w.want(204, "DELETE", "/kv/b/k", "", headerIdempotency, "delete")
+			throughC(func() { w.put("/kv/b/k", "other") })
+			context := w.put("/kv/b/k", "v1")
+			throughC(func() { w.put("/kv/b/k", "v2", headerContext, context) })
+			w.holds("k", "other", "v2")
+			w.want(204, "DELETE", "/kv/b/k", "", headerIdempotency, "delete")
+			w.holds("k", "other", "v2")
+		})
 	}
 }

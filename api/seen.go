@@ -39,8 +39,12 @@ func seenBy(s shown, before vclock.Context, id vclock.WriteID) (context vclock.C
 			continue
 		}
 		context.Vector, context.Stamp = with, max(context.Stamp, own.Stamp)
-		if at, found := slices.BinarySearchFunc(context.IDs, id, vclock.WriteID.Compare); id.Client && !found {
-			context.IDs = slices.Insert(context.IDs, at, id)
+	}
+	// The context names all that it covers. A dot covers the earlier ones of its actor, which may be tombstones.
+	for _, v := range slices.Concat(s.Live, s.Twins, s.Deleted) {
+		at, found := slices.BinarySearchFunc(context.IDs, v.ID, vclock.WriteID.Compare)
+		if !found && context.Vector.Covers(v.Dot) && slices.Contains(s.Context.IDs, v.ID) {
+			context.IDs = slices.Insert(context.IDs, at, v.ID)
 		}
 	}
 	return context, false

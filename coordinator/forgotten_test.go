@@ -176,27 +176,40 @@ func (b *busyKey) unnamed(c vclock.Context) PutRequest {
 	return req
 }
 
-// No hour has more than 52 writes. While c is away, the key is written 50 times, and 50 minutes later x is. c is back, and coordinates the write that
-// replaces x: it must not note the 50 as new. Half an hour later, the key is written 50 times. x, 31 minutes old, is sent again.
-func TestRequestsOfAnEarlierHourPushOutNoRequest(t *testing.T) {
-	for _, away := range []bool{false, true} {
-		t.Run(fmt.Sprint("away=", away), func(t *testing.T) {
-			wantNoSecondEffect(t, []bool{false, true}, func(b *busyKey) PutRequest {
-				a, c := b.own[0], b.own[2]
-				if away {
-					b.cutOff(c)
-				}
-				b.update(a, 50)
-				time.Sleep(50 * time.Minute)
-				x := b.update(a, 1)
-				read := b.read(a).Context
-				b.comesBack(c)
-				time.Sleep(5 * time.Second)
-				b.send(c, b.unnamed(read))
-				time.Sleep(30 * time.Minute)
-				b.update(a, 50)
-				return x
-			})
-		})
-	}
+// b is away while x is written, and replaced by nine more writes. b is back, and coordinates a write with a fresh context. Then all digests are equal, so
+// b's look for x hears no note of the others: the context must have brought them all.
+func TestEqualDigestsHideNoNote(t *testing.T) {
+	wantNoSecondEffect(t, []bool{false, true}, func(k *busyKey) PutRequest {
+		a, b := k.own[0], k.own[1]
+		k.cutOff(b)
+		x := k.update(a, 1)
+		k.update(a, 9)
+		z := k.unnamed(k.read(a).Context)
+		k.comesBack(b)
+		time.Sleep(5 * time.Second)
+		k.send(b, z)
+		time.Sleep(time.Minute)
+		return x
+	})
+}
+
+// c is away. A client reads 70 siblings, which somebody else merges. Two hours later x is written, and replaced. c is back, and coordinates the
+// client's write. The ids of the siblings must not push out x.
+func TestAnOldContextOfSiblingsPushesOutNoRequest(t *testing.T) {
+	wantNoSecondEffect(t, []bool{false}, func(k *busyKey) PutRequest {
+		a, c := k.own[0], k.own[2]
+		k.cutOff(c)
+		for range 70 {
+			k.send(a, k.request(vclock.Context{}))
+		}
+		old := k.read(a).Context
+		k.update(a, 1)
+		time.Sleep(2 * time.Hour)
+		x := k.update(a, 1)
+		k.update(a, 1)
+		k.comesBack(c)
+		time.Sleep(5 * time.Second)
+		k.send(c, k.unnamed(old))
+		return x
+	})
 }

@@ -67,16 +67,14 @@ func twinShown(siblings []Sibling, i int) bool {
 	return false
 }
 
-// contextNotes is how many superseded requests a context names. A copy that has missed them notes them as new, since a context has no dates: many
-// would push out later ones.
-const contextNotes = 8
-
-// context gives a client what it needs to supersede exactly this object. Of superseded requests it names the latest, whose notes may not have reached
-// other replicas yet, and none from before the Unix milliseconds since.
+// context gives a client what it needs to supersede exactly this object. Requests that were forgotten before the Unix milliseconds since
+// are left out.
 func (o Object) context(since int64) Context {
 	c := Context{Vector: o.Context}
-	for _, r := range o.Purge(since, contextNotes).Retired {
-		c.IDs = append(c.IDs, r.ID)
+	for _, r := range o.Retired {
+		if r.At >= since {
+			c.IDs = append(c.IDs, r.ID)
+		}
 	}
 	for _, s := range o.Siblings {
 		c.Stamp = max(c.Stamp, s.Stamp)

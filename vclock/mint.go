@@ -234,11 +234,17 @@ func (m Minter) continueOrBear(cur Record, seen VersionVector) Own {
 	return Own{Actor: Actor{Node: m.Node, Birth: m.Birth()}, Counter: 1, Incarnation: m.Incarnation}
 }
 
+// fewIDs is how many ids of a context may count as replaced by the write that brings it.
+const fewIDs = 8
+
 // retire lists the client write ids that the write supersedes, which count from its stamp: of the siblings that it replaces here, and
 // of those that its client had read, or read to be superseded, where this copy has missed something that the client had seen. What
 // is noted here keeps its date, and a copy that has seen as much has forgotten the others: else a key that is read and written again
 // and again would remember its first requests for ever, and forget the last ones for them. What a client had read more than a day ago may have been
 // forgotten, and have come again as a new write.
+//
+// A context does not tell which of its ids were superseded long ago. If many are unknown here, most were, and they would push out later ones: so
+// they count from just after the latest write that the client had seen.
 func (m Minter) retire(cur Object, c Context, replaced func(Sibling) bool, stamp Stamp) []Retired {
 	var out []Retired
 	for _, s := range cur.Siblings {
@@ -249,10 +255,15 @@ func (m Minter) retire(cur Object, c Context, replaced func(Sibling) bool, stamp
 	if cur.Context.Descends(c.Vector) || c.Stamp.Millis() < m.Now-(24*time.Hour).Milliseconds() {
 		return latestNotes(out)
 	}
-	for _, id := range c.IDs {
-		if !slices.ContainsFunc(cur.Retired, func(r Retired) bool { return r.ID == id }) {
-			out = append(out, Retired{id, stamp.Millis()})
-		}
+	unknown := slices.DeleteFunc(slices.Clone(c.IDs), func(id WriteID) bool {
+		return slices.ContainsFunc(cur.Retired, func(r Retired) bool { return r.ID == id })
+	})
+	at := stamp.Millis()
+	if len(unknown) > fewIDs {
+		at = min(at, c.Stamp.Millis()+1)
+	}
+	for _, id := range unknown {
+		out = append(out, Retired{id, at})
 	}
 	return latestNotes(out)
 }

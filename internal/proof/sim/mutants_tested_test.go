@@ -209,8 +209,8 @@ var tested = proofs{
 		"moved-hint-early", "a hint is deleted when the newest primaries have it, although reads go by others",
 		"hinted/moved.go", "			if b.e.Removed(id) {", "			if b.e.Removed(id) || PLANTED && !b.e.Newest().IsPrimary(h.Key.Partition, id) {",
 	}, "hinted TestAMovedHintReachesThePrimariesThatAreRead"}, {mutant{
-		"context-ids-new", "a context names all replaced requests, which count as replaced just now when it comes back",
-		"vclock/answer.go", "	for _, r := range o.Purge(since, contextNotes).Retired {", "	keep := contextNotes\n	if PLANTED {\n		keep = len(o.Retired)\n	}\n	for _, r := range o.Purge(since, keep).Retired {",
+		"context-ids-new", "all ids of an old context count as replaced just now",
+		"vclock/mint.go", "	if len(unknown) > fewIDs {", "	if len(unknown) > fewIDs && !PLANTED {",
 	}, "coordinator TestAContextOfBeforeAPruningPushesOutNoRequest"}, {mutant{
 		"session-old-members", "a session takes a hint for delivered although a node may have joined",
 		"coordinator/session.go", "	return !doubt.Load()", "	return !doubt.Load() || PLANTED",
