@@ -31,6 +31,12 @@ func moved(e *ring.Epochs, t *replica.HintTarget) bool {
 	})
 }
 
+// keeps reports whether a node is a primary of a partition in all live epochs. If it only gains the partition, a hint for it may be from an earlier time in
+// which it held it, and the primaries that are read may lack the write. So that hint is moved, too.
+func keeps(e *ring.Epochs, p int, id ring.NodeID) bool {
+	return !slices.ContainsFunc(e.Rings(), func(r *ring.Ring) bool { return !r.IsPrimary(p, id) })
+}
+
 // move delivers moved hints and deletes those that all who need them have. Nodes that are down hold their hints up; the
 // others get them, which costs bytes only when it is done again.
 func (w *Worker) move(ctx context.Context, b batch, hints []replica.Hint) outcome {

@@ -397,3 +397,19 @@ func TestAMovedHintReachesThePrimariesThatAreRead(t *testing.T) {
 		w.everyPrimaryHas(base, ks, 10)
 	})
 }
+
+// Hints for a target were taken in epoch 1. Epoch 2 took its partitions away, and ended epoch 1 before they were delivered. Epoch 3 gives
+// the partitions back. Reads go by epoch 2, so a hint must not be deleted when the target alone has it.
+func TestAHintForAGainerReachesThePrimariesThatAreRead(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 8)
+		target := node(1)
+		ks := w.hint(target, 50, 10)
+		base, next := layoutOf(t, 2, 0, 2, 3, 4, 5, 6, 7), layout(t, 3, 8)
+		w.atEpochs(3, nil, base, next)
+		x := w.worker()
+		defer x.Close()
+		w.drained(time.Minute, target)
+		w.everyPrimaryHas(base, ks, 10)
+	})
+}

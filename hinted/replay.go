@@ -148,7 +148,7 @@ func (w *Worker) batch(ctx context.Context, b batch) bool {
 		read += h.Object.Bytes()
 		switch {
 		case h.Key.Partition < 0 || h.Key.Partition >= b.e.Partitions():
-		case !b.e.Newest().IsPrimary(h.Key.Partition, t.id):
+		case !keeps(b.e, h.Key.Partition, t.id):
 			if b.direct || !b.e.Holds(h.Key.Partition, t.id) || !isMember(b.e, t.id) {
 				moved = append(moved, h)
 			} // else the hint waits for its target, and would be sent to the others in each pass
