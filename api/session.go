@@ -175,10 +175,10 @@ func (s *clientSession) listed(r asked, n int) asked {
 		least = min(max(least, x.Late+1), n)
 	}
 	switch {
-	case least <= r.k:
-		return r
 	case least == n: // the listing may come to go by an epoch with more replicas
 		return asked{least, coordinator.All}
+	case least <= r.k:
+		return r
 	}
 	return asked{least, least}
 }
