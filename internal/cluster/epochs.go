@@ -356,6 +356,9 @@ func (c *Cluster) take(ctx context.Context, s epochState) error {
 	if err := c.allHold(ctx, *next.newest()); err != nil {
 		return err
 	}
+	if err := c.endLeave(*next); err != nil {
+		return err
+	}
 	if c.cfg.Prepare != nil {
 		snap, err := c.snapshotOf(*next)
 		if err != nil {
@@ -381,6 +384,23 @@ func (c *Cluster) take(ctx context.Context, s epochState) error {
 	c.log.Info("a new epoch of the layout", "op", "epoch", "epoch", next.newest().Epoch, "members", len(next.newest().Members), "live", len(next.layouts))
 	c.inbox.kick()
 	return nil
+}
+
+// endLeave has a node that had left, and is a member again in next, end the epochs in which it was one before. It then prepares as a node that has left,
+// and takes no write by these epochs after it has dropped its copy.
+func (c *Cluster) endLeave(next epochState) error {
+	c.epochMu.Lock()
+	defer c.epochMu.Unlock()
+	s := c.live().clone()
+	if !s.member(c.cfg.Self) || !next.member(c.cfg.Self) {
+		return nil
+	}
+	s.layouts = slices.DeleteFunc(s.layouts, func(l ring.Layout) bool { return l.Epoch < next.layouts[0].Epoch })
+	if len(s.layouts) == 0 || s.member(c.cfg.Self) {
+		return nil
+	}
+	s.table.keep(s.layouts, c.cfg.Self)
+	return c.install(s)
 }
 
 // note stores that an epoch was decided, before this node is prepared for it: who asks meanwhile may rely on that, also

@@ -197,7 +197,7 @@ func TestALeaveIsTakenBackByAMemberThatStays(t *testing.T) {
 // the leave had never ended.
 func TestALeaverThatIsTakenBackKnowsThatItHadLeft(t *testing.T) { leaverLearnsAChange(t, true) }
 
-// The same with another change. The member must not tell others that the epoch with its old copy lives beside the new one: a joiner would be filled from it.
+// The same with a join. The member must not tell others that the epoch with its old copy lives beside the new one: the joiner would be filled from it.
 func TestALeaverRevivesNoEpoch(t *testing.T) { leaverLearnsAChange(t, false) }
 
 func leaverLearnsAChange(t *testing.T, takenBack bool) {
@@ -205,14 +205,18 @@ func leaverLearnsAChange(t *testing.T, takenBack bool) {
 		cfgs, nodes := w.members(4)
 		w.kill(nodes[3])
 		var kept atomic.Bool
+		var leaver atomic.Pointer[Cluster]
 		cfgs[3].Prepare = func(_ context.Context, e *ring.Epochs) error {
-			kept.Store(kept.Load() || e.At(1) != nil && e.At(3) != nil)
+			if d := leaver.Load(); e.At(3) != nil && (e.At(1) != nil || takenBack && d.Epochs() != nil) {
+				kept.Store(true)
+			}
 			return nil
 		}
 		nodes[3] = w.start(cfgs[3], addrOf(4))
 		w.awaitReady(time.Minute, nodes...)
 		w.awaitWhole(time.Minute, nodes...)
 		stay, d := nodes[:3], nodes[3]
+		leaver.Store(d)
 		before := d.Ring().Layout()
 		_, done := nodes[1].Begin() // which holds up every change
 		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
@@ -228,12 +232,13 @@ func leaverLearnsAChange(t *testing.T, takenBack bool) {
 		if !d.Epochs().Changing() {
 			t.Fatal("it has heard that the leave has ended")
 		}
-		back := func(newest ring.Layout, _ []ring.Layout) (ring.Layout, error) { return newest.Back(before) }
-		members := nodes
-		if !takenBack {
-			members = stay
-			apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
-		} else if _, err := nodes[0].Change(t.Context(), "cancel", back); err != nil {
+		plan := func(newest ring.Layout, _ []ring.Layout) (ring.Layout, error) {
+			if takenBack {
+				return newest.Back(before)
+			}
+			return newest.Next(ring.Change{Join: []ring.Member{{ID: nodeID("e"), Name: "e", Weight: 1}}})
+		}
+		if _, err := nodes[0].Change(t.Context(), "change", plan); err != nil {
 			t.Fatal(err)
 		}
 		w.awaitDown([]*Cluster{d}, stay...)
@@ -249,8 +254,9 @@ func leaverLearnsAChange(t *testing.T, takenBack bool) {
 		if s := d.decidedState(); s.layouts[0].Epoch == 1 && s.newest().Epoch == 3 {
 			t.Error("it tells others that epoch 1 lives beside epoch 3")
 		}
-		w.together()
-		w.awaitEpoch(time.Minute, 3, members...)
+		if w.together(); takenBack {
+			w.awaitEpoch(time.Minute, 3, nodes...)
+		}
 		if kept.Load() {
 			t.Error("it has prepared for epoch 3 as if epoch 1 still lived")
 		}

@@ -296,8 +296,10 @@ func (c *Cluster) hearDecided(value []byte) error {
 	if len(s.layouts) == 0 || l.Epoch != s.newest().Epoch+1 {
 		return nil // an older one; a later one is asked for
 	}
-	if _, stays := s.newest().Member(c.cfg.Self); !stays {
-		return nil // its leave may have ended before: the others tell which epochs live
+	_, stays := s.newest().Member(c.cfg.Self)
+	joins := slices.ContainsFunc(l.Members, func(m ring.Member) bool { _, was := s.newest().Member(m.ID); return !was })
+	if joins && !stays {
+		return nil // its leave may have ended before, and no new member must be filled from its copy: the others tell which epochs live
 	}
 	s.layouts = append(s.layouts, l)
 	c.offer(s)
