@@ -1,6 +1,7 @@
 package index
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -21,7 +22,7 @@ const Manifest = "MANIFEST"
 
 // Check looks at what badger would not survive when it opens a directory: it opens tables on goroutines of its own, and dies there of a table
 // that was cut short, has a bad sector or damage in some places. cut reports that the manifest ends within an entry, which
-// badger accepts silently: after a crash that is its normal end, otherwise keys are missing.
+// badger accepts silently: after a crash that is its normal end, otherwise keys are missing. Zeros at its end are cut off.
 func Check(dir string) (cut bool, err error) {
 	f, err := os.Open(filepath.Join(dir, Manifest))
 	if err != nil {
@@ -43,6 +44,9 @@ func Check(dir string) (cut bool, err error) {
 	if isWholeEntry(rest) { // badger would delete the tables of all later entries
 		return false, fmt.Errorf("%s: the length of the entry at %d is damaged", f.Name(), end)
 	}
+	if err := checkZeros(f.Name(), end); err != nil {
+		return false, err
+	}
 	var tables errgroup.Group
 	tables.SetLimit(runtime.GOMAXPROCS(0))
 	for id, t := range m.Tables {
@@ -51,6 +55,27 @@ func Check(dir string) (cut bool, err error) {
 		})
 	}
 	return end != info.Size(), tables.Wait()
+}
+
+// checkZeros looks for zeros in the entries of a manifest, which end at end. badger takes them for entries that change nothing, and deletes the
+// tables of those that were there. Zeros at the end are what a power cut may leave: they are cut off, so that badger does not write behind them.
+func checkZeros(path string, end int64) error {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	for at := int64(manifestStart); at < end; {
+		length := int64(binary.BigEndian.Uint32(b[at:]))
+		if length > 0 || at == manifestStart { // the first entry of a new index is empty
+			at += manifestHeader + length
+			continue
+		}
+		if len(bytes.TrimLeft(b[at:], "\x00")) > 0 {
+			return fmt.Errorf("%s has zeros in place of the entry at %d", path, at)
+		}
+		return os.Truncate(path, at)
+	}
+	return nil
 }
 
 // isWholeEntry reports whether an entry of the manifest that seems cut short matches its checksum at some length.

@@ -73,7 +73,7 @@ func isCutShort(b []byte, offset int64, salt uint64) bool {
 	if binary.BigEndian.Uint32(b[4:]) > maxFrame || hasWrongLength(b, salt) {
 		return false
 	}
-	size := max(frameHeader, int(binary.BigEndian.Uint32(b[4:])), len(bytes.TrimRight(b, "\x00")))
+	size := max(frameHeader, int(binary.BigEndian.Uint32(b[4:]))) // what follows is of a later commit
 	there := b[:min(size, len(b))]
 	for at, end := 0, leastSector-int(offset%leastSector); at < len(there); at, end = end, end+leastSector {
 		if isZeros(there[at:min(end, len(there))]) {

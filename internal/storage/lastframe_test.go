@@ -275,3 +275,75 @@ func TestNoRoomToWriteTheLastFrameAgain(t *testing.T) {
 		t.Errorf("a whole journal has mark %v", mark)
 	}
 }
+
+// One bit of the last acknowledged frame is flipped, and the power fails during the next commit, of which one sector stays unwritten.
+func TestFlippedBitBeforeATornCommit(t *testing.T) {
+	for _, torn := range []string{"end unwritten", "middle unwritten"} {
+		t.Run(torn, func(t *testing.T) {
+			path, image := t.TempDir(), t.TempDir()
+			s, _ := openTest(t, path, Options{Partitions: 4})
+			k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
+			put(t, s, k, "old")
+			acked := s.journal.at.end.Load()
+			put(t, s, k, "new")
+			next := s.journal.at.end.Load()
+			put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "in flight"}, strings.Repeat("v", 12000))
+			end := s.journal.at.end.Load()
+			copyDir(t, path, image)
+			segment := filepath.Join(image, journalName, segmentName(1))
+			flipBit(t, segment, (acked+next)/2)
+			if torn == "end unwritten" {
+				overwrite(t, segment, 4096, make([]byte, end-4096))
+			} else {
+				overwrite(t, segment, 4096, make([]byte, 4096))
+			}
+			s, _ = openTest(t, image, Options{Partitions: 4})
+			wantValueOrDoubt(t, s, k, "new")
+		})
+	}
+}
+
+// Power cuts one after the other, during commits and while a segment is begun, with and without tables that are ahead: nothing is marked or refused.
+func TestHealthyCrashesMarkNothing(t *testing.T) {
+	path, o := t.TempDir(), Options{Partitions: 4}
+	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
+	for i := range 16 {
+		s, d := openTest(t, path, o)
+		if s.MayHaveLost() || s.MayHaveLostRounds() {
+			t.Fatalf("start %d marks", i)
+		}
+		if i > 0 {
+			wantValueOrDoubt(t, s, k, fmt.Sprint(i-1))
+		}
+		put(t, s, k, fmt.Sprint(i))
+		if i&1 != 0 {
+			collectAll(t, s)
+		}
+		g := s.journal.at
+		from := g.end.Load()
+		put(t, s, k, strings.Repeat("x", 3000))
+		image := t.TempDir()
+		copyDir(t, path, image)
+		segment := filepath.Join(image, journalName, segmentName(g.id))
+		boundary := (from/leastSector + 1) * leastSector
+		switch i >> 1 & 3 {
+		case 0:
+			overwrite(t, segment, from, make([]byte, boundary-from))
+		case 1:
+			overwrite(t, segment, boundary, make([]byte, leastSector))
+		case 2:
+			overwrite(t, segment, boundary, make([]byte, 4096))
+		case 3:
+			if err := os.Truncate(segment, boundary); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if i&8 != 0 {
+			if err := os.WriteFile(filepath.Join(image, journalName, segmentName(g.id+1)), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		closeTest(t, s, d)
+		path = image
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -104,4 +105,64 @@ func tryOpen(path string, o Options) error {
 		err = s.Close()
 	}
 	return errors.Join(err, d.Close())
+}
+
+// Zeros in the middle of the manifest read as entries that change nothing. The table with a tombstone and its removal would then be deleted, while a later
+// table has a position behind them.
+func TestZerosInTheManifest(t *testing.T) {
+	path, o := t.TempDir(), Options{Partitions: 4}
+	manifest := filepath.Join(path, dataName, index.Manifest)
+	size := func() int64 {
+		info, err := os.Stat(manifest)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return info.Size()
+	}
+	deleted, k := replica.Key{Partition: 1, Bucket: "b", Key: "deleted"}, replica.Key{Partition: 2, Bucket: "b", Key: "k"}
+	run := func(do func(s *Store)) {
+		s, d := openTest(t, path, o)
+		do(s)
+		closeTest(t, s, d)
+	}
+	run(func(s *Store) { put(t, s, deleted, "secret"); put(t, s, k, "old") })
+	from := size()
+	var tomb replica.Statement
+	run(func(s *Store) { tomb = tombstone(t, s, deleted); put(t, s, k, "new") })
+	run(func(s *Store) {
+		if said := enter(t, s, 1, 5, true, tomb); !said[0] {
+			t.Fatal("not confirmed")
+		}
+		if n, err := s.Remove(t.Context(), 1, 5, []replica.Statement{tomb}); n != 1 || err != nil {
+			t.Fatal(n, err)
+		}
+	})
+	to := size()
+	run(func(s *Store) { put(t, s, replica.Key{Partition: 3, Bucket: "b", Key: "later"}, "v") })
+	overwrite(t, manifest, from, make([]byte, to-from))
+	if err := tryOpen(path, o); !errors.Is(err, ErrDamaged) {
+		t.Errorf("the store opens with the reaped value: %v", err)
+	}
+}
+
+// A power cut may leave a manifest that is longer, with zeros in place of its last entry. Later starts mark nothing any more.
+func TestZerosAtTheEndOfTheManifest(t *testing.T) {
+	for _, n := range []int{12, 16} {
+		path, o := t.TempDir(), Options{Partitions: 4}
+		k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
+		for i := range 3 {
+			s, d := openTest(t, path, o)
+			if i == 2 && s.MayHaveLost() {
+				t.Errorf("%d zeros: marked again", n)
+			}
+			put(t, s, k, fmt.Sprint(i))
+			closeTest(t, s, d)
+			if manifest := filepath.Join(path, dataName, index.Manifest); i == 0 {
+				b, err := os.ReadFile(manifest)
+				if err := errors.Join(err, os.WriteFile(manifest, append(b, make([]byte, n)...), 0o600)); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	}
 }
