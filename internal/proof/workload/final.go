@@ -62,8 +62,9 @@ func (c *Workload) Conclude(client *http.Client) {
 // errUnheard is wrapped by errors that say only that somebody does not answer now.
 var errUnheard = errors.New("not all could be asked")
 
-// errReaping is wrapped by errors that say only that some hold a tombstone still, and others nothing any more.
-var errReaping = errors.New("a tombstone is being reaped")
+// errReaping is wrapped by errors that say only that some hold a tombstone still, and others nothing any more; or that some have shortened the
+// clock of the same siblings already.
+var errReaping = errors.New("a key is being reaped")
 
 // errHealing is wrapped by errors that say only that a copy is damaged. Who finds it by reading has it healed.
 var errHealing = errors.New("a copy is being healed")
@@ -128,6 +129,7 @@ func Inspect(client *http.Client, base, bucket, key string) (k checker.FinalKey,
 			Copy, Hint        *struct {
 				Found, Damaged, Deleted bool
 				Digest                  string
+				Siblings                json.RawMessage
 			}
 		}
 	}
@@ -135,6 +137,7 @@ func Inspect(client *http.Client, base, bucket, key string) (k checker.FinalKey,
 		return k, err
 	}
 	unheard := ""
+	siblings := map[string]bool{} // what primaries hold
 	for _, r := range doc.Replicas {
 		if r.Role == "primary" && r.Error != "" {
 			unheard = r.Node + ": " + r.Error
@@ -142,6 +145,9 @@ func Inspect(client *http.Client, base, bucket, key string) (k checker.FinalKey,
 		x := checker.Replica{Node: r.Node, Primary: r.Role == "primary", Hint: r.Hint != nil}
 		if r.Copy != nil {
 			x.Digest, x.Damaged, x.Dead = r.Copy.Digest, r.Copy.Damaged, r.Copy.Found && r.Copy.Deleted
+		}
+		if x.Primary && r.Copy != nil {
+			siblings[string(r.Copy.Siblings)] = true
 		}
 		k.Replicas = append(k.Replicas, x)
 	}
@@ -151,6 +157,8 @@ func Inspect(client *http.Client, base, bucket, key string) (k checker.FinalKey,
 	case slices.ContainsFunc(k.Replicas, func(r checker.Replica) bool { return r.Primary && r.Damaged }):
 		err = fmt.Errorf("%w: %+v", errHealing, k.Replicas)
 	case !doc.Agree && !slices.ContainsFunc(k.Replicas, func(r checker.Replica) bool { return r.Primary && r.Digest != "" && !r.Dead }):
+		err = fmt.Errorf("%w: %+v", errReaping, k.Replicas)
+	case !doc.Agree && len(siblings) == 1 && !siblings[""]:
 		err = fmt.Errorf("%w: %+v", errReaping, k.Replicas)
 	case !doc.Agree:
 		err = fmt.Errorf("the replicas differ: %+v", k.Replicas)

@@ -67,29 +67,32 @@ func TestListingOfPages(t *testing.T) {
 	}
 }
 
-// A key of which some hold a tombstone still, or a damaged copy, is looked at again; one of which some hold a value is not.
+// A key of which some hold a tombstone still, a longer clock or a damaged copy, is looked at again; one of which some hold another value is not.
 func TestAKeyThatIsBeingReapedOrHealedIsLookedAtAgain(t *testing.T) {
 	type copied struct {
 		Found, Damaged, Deleted bool
 		Digest                  string
+		Siblings                []string `json:",omitempty"`
 	}
 	type replica struct {
 		Role string
 		Copy copied
 	}
 	for name, c := range map[string]struct {
-		first copied
-		again bool
+		first, other copied
+		again        bool
 	}{
-		"a tombstone": {copied{Found: true, Deleted: true, Digest: "d"}, true},
-		"damaged":     {copied{Found: true, Damaged: true}, true},
-		"a value":     {copied{Found: true, Digest: "d"}, false},
+		"a tombstone":     {copied{Found: true, Deleted: true, Digest: "d"}, copied{}, true},
+		"damaged":         {copied{Found: true, Damaged: true}, copied{}, true},
+		"a value":         {copied{Found: true, Digest: "d"}, copied{}, false},
+		"a longer clock":  {copied{Found: true, Digest: "d", Siblings: []string{"x"}}, copied{Found: true, Digest: "e", Siblings: []string{"x"}}, true},
+		"another sibling": {copied{Found: true, Digest: "d", Siblings: []string{"x"}}, copied{Found: true, Digest: "e", Siblings: []string{"y"}}, false},
 	} {
 		asked := 0
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			rs := []replica{{"primary", copied{}}, {"primary", copied{}}}
 			if asked++; asked == 1 {
-				rs[1].Copy = c.first
+				rs[0].Copy, rs[1].Copy = c.other, c.first
 			}
 			_ = json.NewEncoder(w).Encode(map[string]any{"Agree": asked > 1, "Replicas": rs})
 		}))
