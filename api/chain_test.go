@@ -89,10 +89,10 @@ func TestAChainOfContextsStaysAContext(t *testing.T) {
 }
 
 // On a busy key, requests get dots of their coordinators. Replica c misses a DELETE and a PUT that a coordinates. Beside an unseen sibling, the context of
-// the PUT's answer covers the tombstone, an earlier dot of the same actor, and must name its request: c coordinates the client's next write, which
-// removes the tombstone everywhere. The DELETE is sent again.
-func TestAnAnswerNamesTheTombstonesThatItCovers(t *testing.T) {
-	for _, earlier := range []int{3, 64} {
+// the PUT's answer must not cover the tombstone, an earlier dot of the same actor, without naming it: c coordinates the client's next write, which
+// would remove the tombstone everywhere. The DELETE is sent again.
+func TestAnAnswerCoversNoTombstoneThatItDoesNotName(t *testing.T) {
+	for earlier, want := range map[int][]string{3: {"other", "v2"}, 64: {"other", "v1", "v2"}} {
 		t.Run(fmt.Sprint(earlier, " earlier writes"), func(t *testing.T) {
 			w := newWorld(t, Options{})
 			id := [2]string{"b", "k"}
@@ -112,9 +112,51 @@ func TestAnAnswerNamesTheTombstonesThatItCovers(t *testing.T) {
 			throughC(func() { w.put("/kv/b/k", "other") })
 			context := w.put("/kv/b/k", "v1")
 			throughC(func() { w.put("/kv/b/k", "v2", headerContext, context) })
-			w.holds("k", "other", "v2")
+			w.holds("k", want...)
 			w.want(204, "DELETE", "/kv/b/k", "", headerIdempotency, "delete")
-			w.holds("k", "other", "v2")
+			w.holds("k", want...)
+		})
+	}
+}
+
+// On a busy key, requests get dots of their coordinators. Replica c misses a PUT x, its DELETE, and a PUT v1, all through a. Beside an unseen sibling,
+// the context of v1's answer must not cover x, an earlier dot of the same actor, without naming it. c coordinates the client's next write, and would have
+// the digest of a from then on: so its look for x would hear no note. x is sent again through c.
+func TestAnAnswerCoversNoReplacedRequestThatItDoesNotName(t *testing.T) {
+	for _, sibling := range []bool{false, true} {
+		t.Run(fmt.Sprint("sibling=", sibling), func(t *testing.T) {
+			w := newWorld(t, Options{})
+			id := [2]string{"b", "k"}
+			for i := range 64 {
+				w.clock = w.clock.Add(time.Second)
+				w.put("/kv/b/k?replace=true", "old", headerIdempotency, fmt.Sprint("id", i))
+			}
+			c := vclock.Record{Object: w.kv.records[id].Object}
+			throughC := func(write func()) { // a gets c's write
+				w.clock = w.clock.Add(time.Second)
+				a := w.kv.records[id]
+				w.kv.records[id] = c
+				write()
+				c = w.kv.records[id]
+				w.kv.records[id] = a.Absorb(c.Object)
+			}
+			w.clock = w.clock.Add(time.Second)
+			w.put("/kv/b/k", "x", headerIdempotency, "x")
+			w.clock = w.clock.Add(time.Second)
+			w.want(204, "DELETE", "/kv/b/k", "", headerIdempotency, "delete")
+			want := []string{"v2"}
+			if sibling {
+				throughC(func() { w.put("/kv/b/k?replace=true", "other") })
+				want = append(want, "other", "v1")
+			}
+			context := w.put("/kv/b/k", "v1")
+			throughC(func() { w.put("/kv/b/k", "v2", headerContext, context) })
+			w.holds("k", want...)
+			if a := w.kv.records[id]; a.Digest("b", "k") != c.Digest("b", "k") {
+				c = c.Absorb(a.Object) // the look fetches only copies with another digest
+			}
+			throughC(func() { w.put("/kv/b/k", "x", headerIdempotency, "x") })
+			w.holds("k", want...)
 		})
 	}
 }

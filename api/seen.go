@@ -33,18 +33,22 @@ func seenBy(s shown, before vclock.Context, id vclock.WriteID) (context vclock.C
 	context = before
 	// A client that goes on with the context of each answer would gather ids for ever.
 	context.IDs = slices.DeleteFunc(slices.Clone(before.IDs), func(id vclock.WriteID) bool { return !slices.Contains(s.Context.IDs, id) })
+	// An earlier dot of the write's actor may be a delete or a replaced request that the client knows nothing of. Were it covered and not named, a
+	// replica that has missed the request would never hear of it.
+	unnamed := slices.ContainsFunc(s.Context.IDs, func(x vclock.WriteID) bool {
+		return x != id && !slices.Contains(before.IDs, x) && !slices.ContainsFunc(unseen, func(v vclock.Sibling) bool { return v.ID == x })
+	})
 	for _, own := range slices.Concat(s.Live, s.Twins, s.Deleted) {
 		with := context.Vector.With(own.Dot)
 		if !isOwn(own) || slices.ContainsFunc(unseen, func(v vclock.Sibling) bool { return with.Covers(v.Dot) }) {
 			continue
 		}
+		if unnamed && !context.Vector.Descends(with.Without(own.Dot)) {
+			continue
+		}
 		context.Vector, context.Stamp = with, max(context.Stamp, own.Stamp)
-	}
-	// The context names all that it covers. A dot covers the earlier ones of its actor, which may be tombstones.
-	for _, v := range slices.Concat(s.Live, s.Twins, s.Deleted) {
-		at, found := slices.BinarySearchFunc(context.IDs, v.ID, vclock.WriteID.Compare)
-		if !found && context.Vector.Covers(v.Dot) && slices.Contains(s.Context.IDs, v.ID) {
-			context.IDs = slices.Insert(context.IDs, at, v.ID)
+		if at, found := slices.BinarySearchFunc(context.IDs, id, vclock.WriteID.Compare); id.Client && !found {
+			context.IDs = slices.Insert(context.IDs, at, id)
 		}
 	}
 	return context, false
