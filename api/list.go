@@ -138,11 +138,15 @@ func (a *api) collect(ctx context.Context, l listing) (page, *problem) {
 	pg := page{next: l.after}
 	room := maxPageValues
 	for {
-		part, err := a.listPart(ctx, l, coordinator.ListRequest{
+		req := coordinator.ListRequest{
 			Bucket: l.bucket, Prefix: l.prefix, After: pg.next, Limit: l.limit - len(pg.keys),
 			R:             l.listed(),
 			LastWriteWins: l.props.LastWriteWins,
-		})
+		}
+		if l.session != nil {
+			req.AtLeast = l.hears.k
+		}
+		part, err := a.listPart(ctx, l, req)
 		if l.doWithFewer(err) {
 			pg.degraded = true
 			continue

@@ -51,6 +51,9 @@ func (s *getShell) settled() bool {
 func (s *getShell) readHints(i int) {
 	s.core.replicas[i].asked = true
 	got, found, err := s.c.deps.Hints.Get(s.key)
+	if err == nil && !found { // once the read's epoch has ended here, a hint may have gone to newer primaries alone
+		err = s.c.stillLive(s.ring.Epoch())
+	}
 	switch {
 	case err != nil:
 		s.core.addFailure(i, classify(err))

@@ -32,6 +32,11 @@ func (c *Coordinator) list(ctx context.Context, req ListRequest) (ListPage, erro
 		if err != nil {
 			return ListPage{}, err
 		}
+		first, _ := e.Reading().PartitionsOf(req.Bucket)
+		n := e.Reading().NOf(first)
+		if count(req.R, n) < min(req.AtLeast, n) {
+			req.R = req.AtLeast
+		}
 		// What comes back may all be deleted: asking for more each time, a listing gets past any number of tombstones in
 		// few rounds.
 		ask = min(ask, maxListed)
@@ -49,9 +54,7 @@ func (c *Coordinator) list(ctx context.Context, req ListRequest) (ListPage, erro
 		}
 		var live []string
 		if err == nil {
-			r := e.Reading()
-			first, _ := r.PartitionsOf(req.Bucket)
-			live, err = c.judge(ctx, found, req, count(req.R, r.NOf(first)))
+			live, err = c.judge(ctx, found, req, count(req.R, n))
 		}
 		if err != nil {
 			if after != req.After && ctx.Err() != nil {

@@ -94,6 +94,7 @@ type ListRequest struct {
 	After          string // only keys after this one; "" from the start
 	Limit          int    // at most so many keys
 	R              int    // replicas to hear from for each partition: as GetRequest.R
+	AtLeast        int    // so many, or all, if R comes to fewer: a session counts replicas, and the bucket's n may change meanwhile
 	LastWriteWins  bool   // the bucket's policy, to judge which keys are live
 }
 

@@ -72,6 +72,9 @@ func (c *Coordinator) serveHints(ctx context.Context, from ring.NodeID, m readMe
 		return nil, coded(err)
 	}
 	if !found {
+		if err := c.stillLive(m.epoch); err != nil {
+			return nil, err
+		}
 		return nil, &codedError{CodeNoHint, "this node holds no hint for the key"}
 	}
 	a := answerOf(got)

@@ -2,12 +2,15 @@ package coordinator
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/session"
+	"github.com/dunlindb/dunlin/ring"
 )
 
 // A node joins. All primaries of a key are away when the client writes through the new node, which keeps the only hint. The primaries
@@ -172,6 +175,95 @@ func TestASessionWaitsForNoEpochThatNobodyKnows(t *testing.T) {
 		_, err := own[0].c.Get(ctx, GetRequest{Bucket: "b", Key: "k", R: 1, Sloppy: true, Seen: seen, Hears: session.One})
 		if waited := time.Since(began); err != nil || waited > 100*time.Millisecond {
 			t.Errorf("%v after %s", err, waited)
+		}
+	})
+}
+
+// With n=1, the owner of a key is away when a session writes: the holder has the only copy, as a hint. A join moves the key. The session
+// reads through the holder by epoch 1, and the old owner is slow. The holder is the last to say sync_ack, so epoch 1 ends there first.
+// It gives the hint to the new owner alone. The read then finds no hint anywhere, and must not go by the old owner.
+func TestASessionFindsAHintThatIsMovedAsTheReadsEpochEnds(t *testing.T) {
+	for _, ends := range []bool{false, true} {
+		t.Run(fmt.Sprint("ends=", ends), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, 4)
+				defer w.close()
+				single := func(r *ring.Ring) *ring.Ring {
+					l := r.Layout()
+					l.N = 1
+					r, err := ring.New(l, 1)
+					if err != nil {
+						t.Fatal(err)
+					}
+					return r
+				}
+				old, next := single(w.ringOf(1, 0, 1, 2)), single(w.ringOf(2, 0, 1, 2, 3))
+				key := "a"
+				for !next.IsPrimary(old.Partition("b", key), w.nodes[3].id) {
+					key += "a"
+				}
+				walk := old.Walk(old.Partition("b", key))
+				owner, holder, gainer := w.nodes[walk[0][0]-1], w.nodes[walk[1][0]-1], w.nodes[3]
+				w.know(w.live(1, old))
+				w.setDown(owner, true)
+				c := newReader(w)
+				c.put(holder, key, 2) // with w=1
+				synctest.Wait()
+				if len(c.session.Names) != 1 || c.session.Names[0].Late != session.OnlyHints {
+					t.Fatalf("names %v: the test shows nothing", c.session.Names)
+				}
+				w.setDown(owner, false)
+				both := w.live(2, old, next)
+				synced, err := both.ReadBy(2)
+				if err != nil {
+					t.Fatal(err)
+				}
+				w.know(synced)
+				w.know(both, holder)
+				w.setFault(func(_, to int, endpoint string) *fault {
+					if to == owner.index && endpoint == EndpointRead {
+						return &fault{delay: 100 * time.Millisecond}
+					}
+					return nil
+				})
+				go func() {
+					if !ends {
+						return
+					}
+					time.Sleep(50 * time.Millisecond)
+					w.know(w.live(2, next), holder)
+					holder.mu.Lock()
+					hint := holder.hints[owner.id][holder.key(key)]
+					holder.mu.Unlock()
+					if _, err := gainer.Merge(t.Context(), gainer.key(key), hint, replica.MergeOptions{}); err != nil {
+						t.Error(err)
+					}
+					holder.mu.Lock()
+					clear(holder.hints)
+					holder.mu.Unlock()
+				}()
+				if c.get(holder, key); c.reads != 1 || c.behind > 0 {
+					t.Errorf("%d reads, %d behind, %d degraded, names %v", c.reads, c.behind, c.doubts, c.session.Names)
+				}
+			})
+		})
+	}
+}
+
+// A listing may come to go by a lower n than its client has counted with. A quorum of that is too few for what the client's session has seen.
+func TestAListingHearsAtLeastWhatItsSessionNeeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		defer w.close()
+		own, _ := w.primaries("k")
+		w.setDown(own[2], true)
+		req := ListRequest{Bucket: "b", Limit: 10, R: Quorum}
+		if _, err := own[0].c.List(t.Context(), req); err != nil {
+			t.Fatal(err)
+		}
+		req.AtLeast = 4
+		if _, err := own[0].c.List(t.Context(), req); quorumError(t, err).Required != 3 {
+			t.Errorf("with two of three replicas: %v", err)
 		}
 	})
 }

@@ -10,12 +10,12 @@ import (
 	"github.com/dunlindb/dunlin/ring"
 )
 
-// A hint is moved when its target is no primary of the key in the newest epoch: it left, was removed or replaced, or the
+// A hint is moved when its target is no primary of the key in some live epoch: it left, was removed or replaced, or the
 // partition went elsewhere. It is an acknowledged write all the same, so it goes to the primaries of all live epochs instead, and
 // is deleted when all of them have stored exactly it. Those of the newest epoch are not enough: reads go by an older one yet, and
 // the change may be taken back.
 
-// hasMoved reports whether hints are held for a target that are moved.
+// hasMoved reports whether hints are held for a target that does not own their keys in the newest epoch. Only these may go out while it is down.
 func (w *Worker) hasMoved(e *ring.Epochs, id ring.NodeID) bool {
 	for _, t := range w.deps.Store.HintTargets() {
 		if t.ID == id {
