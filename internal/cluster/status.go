@@ -117,7 +117,11 @@ func (c *Cluster) Ready() error {
 	if reason == "" && c.started.IsZero() {
 		return errNotStarted
 	}
-	reason = cmp.Or(reason, c.fork, c.gone)
+	gone := c.gone
+	if gone != "" && c.takenBackLocked() {
+		gone = "the leave of this node was taken back, and it prepares to be a member again"
+	}
+	reason = cmp.Or(reason, c.fork, gone)
 	if reason == "" && c.snapshot.Load() == nil {
 		reason = cmp.Or(c.wait, "looking for the cluster")
 	}
@@ -137,7 +141,16 @@ func (c *Cluster) Gone() bool {
 			return false
 		}
 	}
-	return c.gone != ""
+	return c.gone != "" && !c.takenBackLocked()
+}
+
+// takenBackLocked reports whether this node is a member in a decided epoch that it has not adopted yet. mu is held.
+func (c *Cluster) takenBackLocked() bool {
+	d := c.decided
+	return d != nil && c.layout != nil && !d.newest().IsRemoved(c.cfg.Self) && slices.ContainsFunc(d.layouts, func(l ring.Layout) bool {
+		_, member := l.Member(c.cfg.Self)
+		return member && l.Epoch > c.layout.Epoch
+	})
 }
 
 // Stopped reports whether others have shown that this process may not serve until it is restarted: its directory is an older or a second copy, or
