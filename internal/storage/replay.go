@@ -49,6 +49,10 @@ func (s *Store) replayJournal() (lost bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	least := s.dir.marked().TablesFrame
+	if least > 1 && from.next == 0 { // records of format 1 are in no frame
+		return false, errors.New("the index has gone back to before its first frame")
+	}
 	s.inTables.Store(version)
 	seed, err := s.dir.journalSeed(s.random())
 	if err != nil {
@@ -58,7 +62,7 @@ func (s *Store) replayJournal() (lost bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	r := replay{j: j, to: s.index.Bulk(), from: from, ahead: s.index.Version() > version, least: s.dir.marked().TablesFrame, suspect: s.dir.suspect}
+	r := replay{j: j, to: s.index.Bulk(), from: from, ahead: s.index.Version() > version, least: least, suspect: s.dir.suspect}
 	if err := r.run(); err != nil {
 		return false, errors.Join(err, j.close())
 	}
@@ -231,7 +235,7 @@ func (r *replay) frames(f *frames) error {
 			if err := errors.Join(r.miss(), r.salvage(f.g, end, f.offset-int64(len(frame)))); err != nil {
 				return err
 			}
-			r.next = number
+			r.next = max(r.next, number) // a start that could not read some frames has used their numbers again
 		}
 		r.next++
 		r.latest = extent{location{f.g.id, uint32(f.offset) - uint32(len(frame))}, len(frame)}

@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/dunlindb/dunlin/internal/index"
@@ -165,4 +168,86 @@ func TestZerosAtTheEndOfTheManifest(t *testing.T) {
 			}
 		}
 	}
+}
+
+// What a directory had in format 1 is in no frame. If the manifest loses the entries of these tables, a journal that is whole from frame 1 on does not make up for it.
+func TestAnUpgradedIndexThatWentBackIsRefused(t *testing.T) {
+	path, o := unpack(t, "datadir-v1.tar.gz"), Options{Partitions: 4}
+	k := replica.Key{Partition: 1, Bucket: "b", Key: "1"}
+	for range 2 {
+		s, d := openTest(t, path, o)
+		wantValueOrDoubt(t, s, k, "v")
+		put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "later"}, "v")
+		closeTest(t, s, d)
+	}
+	b, err := os.ReadFile(filepath.Join(path, dataName, index.Manifest))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const noTable = 16 // the manifest's header, and its first entry, which is empty
+	for name, m := range map[string][]byte{"cut": b[:noTable], "zeros": append(b[:noTable:noTable], make([]byte, (len(b)-noTable+7)&^7)...)} {
+		t.Run(name, func(t *testing.T) {
+			image := t.TempDir()
+			copyDir(t, path, image)
+			if err := os.WriteFile(filepath.Join(image, dataName, index.Manifest), m, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if err := tryOpen(image, o); !errors.Is(err, ErrDamaged) {
+				t.Errorf("it opens without the records of format 1: %v", err)
+			}
+		})
+	}
+}
+
+// One start cannot read the end of the journal, and uses its numbers again. Later starts can. Two starts have no room for a table, and are killed.
+func TestAPassingEIOEndsInNoRefusal(t *testing.T) {
+	path := t.TempDir()
+	s, d := openTest(t, path, Options{Partitions: 4, Durability: OS})
+	for i := range 8000 {
+		put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i)}, strings.Repeat("v", 100))
+	}
+	kill := func() {
+		image := t.TempDir()
+		copyDir(t, path, image)
+		closeTest(t, s, d)
+		path = image
+		if err := index.RemoveLogs(filepath.Join(path, dataName)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	kill()
+	var calls atomic.Int32
+	tight := func(string) (uint64, uint64, error) { // enough to open, too little for a table
+		if calls.Add(1) == 2 {
+			return 1 << 20, 100 << 30, nil
+		}
+		return 50 << 30, 100 << 30, nil
+	}
+	s, d = openTest(t, path, Options{Partitions: 4, Statfs: tight, segment: func(f segmentFile) segmentFile { return unreadableEnd{f, 8192} }})
+	kill()
+	calls.Store(0)
+	s, d = openTest(t, path, Options{Partitions: 4, Statfs: tight, tune: smallMemTables})
+	waitFor(t, "the replay's table", func() bool {
+		first, last, _ := index.Memtables(s.dir.data())
+		return first == last
+	})
+	kill()
+	s, d = openTest(t, path, Options{Partitions: 4})
+	closeTest(t, s, d)
+	if err := tryOpen(path, Options{Partitions: 4}); err != nil {
+		t.Errorf("after a clean stop, with every byte whole: %v", err)
+	}
+}
+
+// unreadableEnd answers EIO from an offset on.
+type unreadableEnd struct {
+	segmentFile
+	from int64
+}
+
+func (f unreadableEnd) ReadAt(b []byte, offset int64) (int, error) {
+	if size, _ := f.Size(); offset < size && offset+int64(len(b)) > f.from {
+		return 0, syscall.EIO
+	}
+	return f.segmentFile.ReadAt(b, offset)
 }
