@@ -216,7 +216,9 @@ func (a *api) write(ctx context.Context, wr write) (written, *problem) {
 		}
 		return written{}, p
 	}
+	exact := !wr.deleted || !wr.context.IsZero() // the coordinator reads for a delete without a context
 	if res.Repeated {
+		exact = exact && wr.context.Vector.Equal(seen.Vector)
 		wr.context = seen // nothing that was read for the client has been replaced
 	}
 	// If a delete finds nothing to delete, the coordinator calls it repeated, too.
@@ -225,7 +227,7 @@ func (a *api) write(ctx context.Context, wr write) (written, *problem) {
 		out.shown = a.show(wr.target, res.Object, res.Acks, res.N)
 	} else {
 		out.shown = a.showWithoutToken(wr.target, res.Object, res.Acks, res.N)
-		out.unshown(wr, id)
+		out.unshown(wr, id, exact || wr.session == nil) // only a session is promised that no single replica shows what it has replaced
 	}
 	out.node = cmp.Or(a.nameOf(res.Coordinator), out.node)
 	if wr.session != nil {

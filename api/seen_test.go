@@ -265,7 +265,7 @@ func TestAnAnswerCoversAllCopiesOfItsWrite(t *testing.T) {
 	b = mint(2, b, vclock.Write{Value: []byte("other")})
 	both := vclock.Record{Object: vclock.Merge(a.Object, b.Object)}
 
-	context, _ := seenBy(shown{Answer: both.Answer(1e12, false)}, vclock.Context{}, id)
+	context, _ := seenBy(shown{Answer: both.Answer(1e12, false)}, vclock.Context{}, id, true)
 	after := mint(3, both, vclock.Write{Value: []byte("next"), Context: context})
 	for _, s := range after.Answer(1e12, false).Live {
 		if string(s.Value) == "x" {
