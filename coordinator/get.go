@@ -30,7 +30,7 @@ func (c *Coordinator) Get(ctx context.Context, req GetRequest) (GetResult, error
 }
 
 // get is Get for this package. When too few replicas answer because they are at newer epochs, it reads by these. When the key was reaped
-// meanwhile, it reads again: then nothing is left of before.
+// meanwhile, it reads again: then nothing is left of before. If that may have happened in the last try, the read fails, or is degraded.
 func (c *Coordinator) get(ctx context.Context, req GetRequest) (GetResult, error) {
 	for try := 1; ; try++ {
 		e, err := c.epochs()
@@ -41,6 +41,10 @@ func (c *Coordinator) get(ctx context.Context, req GetRequest) (GetResult, error
 		if res.torn && try < epochTries {
 			continue
 		}
+		if res.torn && !req.Sloppy {
+			return GetResult{}, &QuorumError{Kind: Unavailable, Parameter: "r", N: res.N, Reason: "the replicas differ, and are in different reap rounds"}
+		}
+		res.Degraded = res.Degraded || res.torn
 		if from, refused := refuser(err); !refused || try == epochTries || !c.newer(ctx, from, e) {
 			return res, err
 		}

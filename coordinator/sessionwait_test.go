@@ -267,3 +267,56 @@ func TestAListingHearsAtLeastWhatItsSessionNeeds(t *testing.T) {
 		}
 	})
 }
+
+// n goes from 5 to 3, and the three that stay are filled. A session writes with w=1; the first, fourth and fifth replica store it, so
+// Late is 2, and its listing needs 3 replicas: a quorum of 5. The listing gathers by n=5. Reads then go by n=3, and the read that
+// judges the key must hear more than a quorum of 3.
+func TestASessionsListingJudgesAKeyByAsManyAsItNeeds(t *testing.T) {
+	for _, switches := range []bool{false, true} {
+		t.Run(fmt.Sprint("switches=", switches), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, 5)
+				defer w.close()
+				was, is := w.bucketRing(2, 5), w.bucketRing(3, 3)
+				both := w.live(3, was, is)
+				w.know(both)
+				walk := is.Walk(both.Partition("b", "k"))
+				node := func(i int) *testNode { return w.nodes[walk[i][0]-1] }
+				w.setFault(func(_, to int, endpoint string) *fault {
+					if endpoint == EndpointMerge && (to == node(1).index || to == node(2).index) {
+						return &fault{lost: true}
+					}
+					return nil
+				})
+				node(0).commit = 10 * time.Millisecond // the others answer first
+				res, err := w.put(node(0), PutRequest{Key: "k", Write: value("v"), W: 1})
+				if err != nil || res.Late != 2 {
+					t.Fatalf("late %d, %v: the test shows nothing", res.Late, err)
+				}
+				w.setFault(func(_, to int, endpoint string) *fault {
+					switch {
+					case endpoint == EndpointList && to == node(2).index:
+						return &fault{delay: 10 * time.Millisecond}
+					case endpoint == EndpointList && to == node(3).index:
+						return &fault{delay: 20 * time.Millisecond}
+					case endpoint == EndpointList && to == node(4).index, endpoint == EndpointRead && to == node(0).index:
+						return &fault{delay: 500 * time.Millisecond}
+					}
+					return nil
+				})
+				if switches {
+					synced, err := both.ReadBy(3)
+					if err != nil {
+						t.Fatal(err)
+					}
+					time.AfterFunc(5*time.Millisecond, func() { w.know(synced) })
+				}
+				// As api.collect asks for r=quorum, n=5 and a name with Late 2.
+				page, err := node(1).c.List(t.Context(), ListRequest{Bucket: "b", Limit: 10, R: Quorum, AtLeast: res.Late + 1})
+				if err == nil && !slices.Contains(page.Keys, "k") {
+					t.Errorf("the listing lacks the session's key: %v", page.Keys)
+				}
+			})
+		})
+	}
+}

@@ -1,6 +1,8 @@
 package coordinator
 
 import (
+	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -93,4 +95,75 @@ func (w *world) reapDuring(endpoint string) (deleted PutResult) {
 		w.reap("k")
 	})
 	return deleted
+}
+
+// A missed the delete of v, which B and C acknowledged, and has an older blind delete that they lack. They are a round ahead of it.
+// So a read of A and B seems torn twice; A's disk is full. In the third try B is slow: A has room again, the replicas become equal, and the key is reaped.
+func TestAReadThatIsTornInItsLastTryShowsNoDeletedValue(t *testing.T) {
+	for _, slow := range []int{1, 2, 3} {
+		t.Run(fmt.Sprint("try=", slow), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, 3)
+				defer w.close()
+				own, _ := w.primaries("k")
+				a, b := own[0], own[1]
+				k := a.key("k")
+				first, err := w.put(a, PutRequest{Key: "k", Write: value("v"), W: 3})
+				if err != nil {
+					t.Fatal(err)
+				}
+				w.setFault(func(from, to int, endpoint string) *fault {
+					if from == a.index || to == a.index {
+						return &fault{notSent: true}
+					}
+					return nil
+				})
+				if _, err := w.put(a, PutRequest{Key: "k", Write: vclock.Write{Deleted: true}, HasContext: true, W: 1}); err != nil {
+					t.Fatal(err)
+				}
+				del := vclock.Write{Deleted: true, Context: first.Object.Answer(0, false).Context}
+				if _, err := w.put(b, PutRequest{Key: "k", Write: del, HasContext: true, W: 2}); err != nil {
+					t.Fatal(err)
+				}
+				synctest.Wait()
+				w.setFault(nil)
+				time.Sleep(time.Minute)
+				for _, n := range own[1:] { // for another key of the slice
+					n.mu.Lock()
+					n.rounds[k.Partition] = 1
+					n.mu.Unlock()
+				}
+				a.mu.Lock()
+				a.full = ErrFull // so that no read repairs it
+				a.mu.Unlock()
+				reads, until := 0, time.Time{}
+				w.setFault(func(_, _ int, endpoint string) *fault {
+					if endpoint != EndpointRead {
+						return nil
+					}
+					if reads++; reads == slow {
+						until = time.Now().Add(time.Second)
+					}
+					return &fault{delay: max(0, time.Until(until))}
+				})
+				time.AfterFunc(500*time.Millisecond, func() {
+					for _, n := range own {
+						n.mu.Lock()
+						n.rounds[k.Partition], n.full = 2, nil
+						delete(n.records, k)
+						n.mu.Unlock()
+					}
+				})
+				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+				defer cancel()
+				got, err := a.c.Get(ctx, GetRequest{Bucket: "b", Key: "k", R: 2})
+				if reads < slow {
+					t.Fatalf("%d reads, %v: the test shows nothing", reads, err)
+				}
+				if err == nil && len(values(got.Object)) > 0 {
+					t.Errorf("r=2 shows %v, deleted with w=2 a minute ago; degraded %v", values(got.Object), got.Degraded)
+				}
+			})
+		})
+	}
 }
