@@ -396,7 +396,11 @@ func (c *Cluster) endLeave(next epochState) error {
 		return nil
 	}
 	s.layouts = slices.DeleteFunc(s.layouts, func(l ring.Layout) bool { return l.Epoch < next.layouts[0].Epoch })
-	if len(s.layouts) == 0 || s.member(c.cfg.Self) {
+	if len(s.layouts) == 0 { // it has missed later epochs, too
+		s.layouts = slices.Clone(next.layouts[:1])
+		s.settled = next.layouts[0].Epoch
+	}
+	if s.member(c.cfg.Self) {
 		return nil
 	}
 	s.table.keep(s.layouts, c.cfg.Self)

@@ -141,7 +141,7 @@ func (c *Cluster) Gone() bool {
 			return false
 		}
 	}
-	return c.gone != "" && !c.takenBackLocked()
+	return c.gone != "" && (c.stopReason != "" || !c.takenBackLocked())
 }
 
 // takenBackLocked reports whether this node is a member in a decided epoch that it has not adopted yet. mu is held.

@@ -1,0 +1,133 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/dunlindb/dunlin/ring"
+)
+
+// A member leaves, and alone knows a change of a bucket or a user, so it does not end with the others. Then a cancellation is decided, for which
+// it prepares for some seconds. It must not say meanwhile that it has left: with --leave-on-stop it would exit with code 0.
+func TestALeaverThatIsTakenBackIsNotGoneBeforeItHasHandedOver(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, nodes := w.members(4)
+		w.kill(nodes[3])
+		var prepared atomic.Bool
+		cfgs[3].HandedOver = func() error { return errors.New("no member that stays knows all users") }
+		cfgs[3].Prepare = func(_ context.Context, e *ring.Epochs) error {
+			if e.At(3) != nil && !prepared.Load() {
+				return errors.New("nobody tells the reap rounds")
+			}
+			return nil
+		}
+		nodes[3] = w.start(cfgs[3], addrOf(4))
+		w.awaitReady(time.Minute, nodes...)
+		w.awaitWhole(time.Minute, nodes...)
+		w.awaitVoters(nodes...)
+		stay, d := nodes[:3], nodes[3]
+		before := d.Ring().Layout()
+		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+		w.awaitEpoch(time.Minute, 2, stay...)
+		time.Sleep(10 * time.Second)
+		if d.Gone() {
+			t.Fatal("it is gone before the cancellation")
+		}
+		back := func(newest ring.Layout, _ []ring.Layout) (ring.Layout, error) { return newest.Back(before) }
+		if _, err := nodes[0].Change(t.Context(), "cancel", back); err != nil {
+			t.Fatal(err)
+		}
+		w.await(time.Minute, "d hears of it", func() bool { return d.Heard() == 3 })
+		time.Sleep(time.Second)
+		if d.Gone() || strings.Contains(d.Ready().Error(), "empty directory") {
+			t.Errorf("it knows that it is a member of epoch 3, has not handed over, and says: %v", d.Ready())
+		}
+		prepared.Store(true)
+		w.awaitEpoch(time.Minute, 3, nodes...)
+	})
+}
+
+// A member misses the end of its leave, and the next change. Then a cancellation of both is decided. The member must have ended its old epochs when it
+// drops its copy, or it takes late writes by them.
+func TestALeaverThatMissedAChangeEndsItsEpochsBeforeItComesBack(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, nodes := w.members(4)
+		stay := nodes[:3]
+		before := nodes[3].Ring().Layout()
+		_, done := nodes[1].Begin() // which holds up the leave
+		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+		w.await(time.Minute, "d leaves", func() bool { return nodes[3].Epochs().Changing() })
+		leaving := nodes[3].live()
+		done()
+		w.awaitEpoch(time.Minute, 2, stay...)
+		w.kill(nodes[3])
+		if err := cfgs[3].State.Save(keyEpochs, leaving.encode()); err != nil { // as if it had been killed before it heard
+			t.Fatal(err)
+		}
+		third := apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
+		// What a member plans that has learnt the third epoch as an acceptor, before it heard that the first has ended.
+		cancel, err := nodes[1].plannedCancel(third, []ring.Layout{before, *leaving.newest(), third})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.awaitEpoch(time.Minute, 3, stay...)
+		if _, err := nodes[0].Change(t.Context(), "cancel", func(ring.Layout, []ring.Layout) (ring.Layout, error) { return cancel, nil }); err != nil {
+			t.Fatal(err)
+		}
+		var d atomic.Pointer[Cluster]
+		var kept atomic.Bool
+		cfgs[3].Prepare = func(context.Context, *ring.Epochs) error {
+			if d.Load().Epochs() != nil {
+				kept.Store(true)
+			}
+			return nil
+		}
+		nodes[3] = w.startWith(cfgs[3], addrOf(4), func(c *Cluster) { d.Store(c); c.Connect(&caller{w, c}) })
+		w.awaitEpoch(time.Minute, 4, nodes...)
+		if kept.Load() {
+			t.Error("it has prepared for epoch 4 while it still went by epochs 1 and 2")
+		}
+	})
+}
+
+// A member has left, and is taken back, but cannot prepare. The operator stops and removes it, since the change waits for it. When it is started
+// again, it has to say that it needs an empty directory.
+func TestALeaverThatIsTakenBackAndRemovedSaysSo(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, nodes := w.members(4)
+		w.kill(nodes[3])
+		cfgs[3].Prepare = func(_ context.Context, e *ring.Epochs) error {
+			if e.At(3) != nil {
+				return errors.New("nobody tells the reap rounds")
+			}
+			return nil
+		}
+		nodes[3] = w.start(cfgs[3], addrOf(4))
+		w.awaitReady(time.Minute, nodes...)
+		w.awaitWhole(time.Minute, nodes...)
+		w.awaitVoters(nodes...)
+		stay, d := nodes[:3], nodes[3]
+		before := d.Ring().Layout()
+		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+		w.awaitEpoch(time.Minute, 2, stay...)
+		w.await(time.Minute, "d has left", d.Gone)
+		back := func(newest ring.Layout, _ []ring.Layout) (ring.Layout, error) { return newest.Back(before) }
+		if _, err := nodes[0].Change(t.Context(), "cancel", back); err != nil {
+			t.Fatal(err)
+		}
+		w.await(time.Minute, "d hears of it", func() bool { return d.Heard() == 3 })
+		w.kill(d)
+		w.awaitDown(stay, d)
+		apply(t, nodes[0], Request{Action: ActionRemove, Node: "d"})
+		w.awaitEpoch(time.Minute, 4, stay...)
+		d = w.start(cfgs[3], addrOf(4))
+		time.Sleep(5 * time.Minute)
+		if err := d.Ready(); !d.Gone() || !strings.Contains(err.Error(), "empty directory") {
+			t.Errorf("gone: %v; it says: %v", d.Gone(), err)
+		}
+	})
+}
