@@ -337,7 +337,9 @@ func (s *Store) renumber(ctx context.Context, names []string) error {
 			return errors.Join(setDropped(txn, next, late), txn.Set(groupsKey, encodeGroups(next.q, names)))
 		})
 		if err == nil {
-			err = s.syncDisk()
+			if err = s.syncDisk(); err != nil {
+				s.refuse(err) // the next start may have the names, and would not copy later marks
+			}
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrCommit, err)

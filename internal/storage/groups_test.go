@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/dunlindb/dunlin/internal/replica"
@@ -376,5 +377,36 @@ func TestNumberKeepsNobodyFromTheHints(t *testing.T) {
 	}
 	if commits == 0 {
 		t.Error("nothing was stored")
+	}
+}
+
+// The names are committed, and the sync after that fails once. The store must not go on with the old numbers: the next start has the new ones.
+func TestNoMarkIsLostAfterAFailedNumber(t *testing.T) {
+	path, o := t.TempDir(), Options{Partitions: 4, Durability: OS}
+	k := replica.Key{Partition: 1, Bucket: "own", Key: "k"}
+	s, d := openTest(t, path, o)
+	put(t, s, k, "old")
+	syncDir := s.journal.syncDir
+	s.journal.syncDir = func(dir string) error {
+		if len(rawKeys(t, s, spaceGroups)) > 0 {
+			return syscall.EMFILE
+		}
+		return syncDir(dir)
+	}
+	err := s.Number(t.Context(), []string{"own"})
+	s.journal.syncDir = syncDir
+	if err == nil {
+		t.Fatal("no error")
+	}
+	if err := s.SetMark(t.Context(), []int{s.partition(k)}, replica.MarkBehind); err != nil {
+		return // it refuses
+	}
+	if m, _ := s.MarksOf(k); m == 0 {
+		t.Fatal("no mark")
+	}
+	closeTest(t, s, d)
+	s, _ = openTest(t, path, o)
+	if m, _ := s.MarksOf(k); m == 0 {
+		t.Errorf("the mark is gone after a clean restart; numbered: %q", s.Numbered())
 	}
 }

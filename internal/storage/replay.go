@@ -53,6 +53,7 @@ func (s *Store) replayJournal() (lost bool, err error) {
 	if least > 1 && from.next == 0 { // records of format 1 are in no frame
 		return false, errors.New("the index has gone back to before its first frame")
 	}
+	s.upgraded = from.next == 0 && s.index.Version() > 0
 	s.inTables.Store(version)
 	seed, err := s.dir.journalSeed(s.random())
 	if err != nil {
@@ -72,6 +73,7 @@ func (s *Store) replayJournal() (lost bool, err error) {
 	}
 	j.next, j.told = r.next, from
 	j.synced.Store(r.next - 1) // all that was found was synced before
+	j.next += r.unread         // a later start may read these frames: their numbers are not used again
 	if r.salvaged {
 		j.next++ // until tables have what was salvaged, each start is to find the hole
 	}
@@ -105,6 +107,7 @@ type replay struct {
 	ahead    bool     // the index's tables may refer to frames behind from, in the same segment
 	least    uint64   // the index's tables had all frames before this one; 0: no journal is known to have been there
 	salvaged bool     // the index got records of a damaged frame that no later frame shows to be missing
+	unread   uint64   // at most so many frames are in what could not be read at the end
 	latest   extent   // the frame that was told last
 	// suspect notes durably that frames are lost.
 	suspect func() error
@@ -206,6 +209,12 @@ func (r *replay) segment(g *segment) error {
 		return err
 	}
 	g.end.Store(f.offset)
+	if f.offset > begin {
+		r.unread = 0
+	}
+	if f.blind > f.offset {
+		r.unread += uint64(max(size-f.offset, 0)) / frameHeader
+	}
 	lost = f.blind > f.offset          // what is missing before a frame, its number tells
 	if headless && f.offset == begin { // a crash while the segment was begun leaves nothing behind the header
 		end, err := f.atEnd()

@@ -47,6 +47,8 @@ type Store struct {
 	drops    dropTable
 	lost     bool // the last run may have lost something
 
+	upgraded bool // the index had tables without a position when it was opened
+
 	frameAtOpen uint64 // see FrameAtOpen
 	// inTables: the tables of the index have all changes up to this version, and a start reads none of these from the journal again.
 	inTables atomic.Uint64
@@ -171,6 +173,7 @@ func (s *Store) open() (err error) {
 	}
 	s.snapshots, s.recent = newSnapshots(s.index.Snapshot), newRecent(s.opt.CacheBytes)
 	s.deleted.before = s.snapshots.version()
+	s.vouchForUpgrade()
 	s.start()
 	if err := s.register(); err != nil {
 		s.halt()

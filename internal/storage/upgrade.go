@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"fmt"
 	"os"
@@ -111,6 +112,16 @@ func (s *Store) upgrade() error {
 		return fmt.Errorf("bring it into the present format: %w", err)
 	}
 	return nil
+}
+
+// vouchForUpgrade gives the tables a position, and notes that, where they may have records that are in no frame.
+func (s *Store) vouchForUpgrade() {
+	if s.keepsNothing() || s.dir.disk != nil || !s.upgraded {
+		return
+	}
+	if err := s.writeMemtable(context.Background()); err != nil {
+		s.log.Warn("the index cannot write a table; the next start tries again", "op", "open", "err", err)
+	}
 }
 
 // checkJournal refuses a directory whose journal is lost.

@@ -251,3 +251,109 @@ func (f unreadableEnd) ReadAt(b []byte, offset int64) (int, error) {
 	}
 	return f.segmentFile.ReadAt(b, offset)
 }
+
+// As TestAnUpgradedIndexThatWentBackIsRefused, but with one run after the upgrade instead of two.
+func TestAnUpgradedIndexGoesBackAfterItsFirstRun(t *testing.T) {
+	for _, stop := range []string{"clean", "killed"} {
+		t.Run(stop, func(t *testing.T) {
+			path, image, o := unpack(t, "datadir-v1.tar.gz"), t.TempDir(), Options{Partitions: 4}
+			k := replica.Key{Partition: 1, Bucket: "b", Key: "1"}
+			s, d := openTest(t, path, o)
+			if !get(t, s, k).Found {
+				t.Fatal("the key is not in the old directory")
+			}
+			if m, since := s.Marks(1); m != 0 {
+				if err := s.ClearMark(t.Context(), 1, m, since); err != nil {
+					t.Fatal(err)
+				}
+			}
+			put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "later"}, "v")
+			if stop == "clean" {
+				closeTest(t, s, d)
+			}
+			copyDir(t, path, image)
+			if err := os.Truncate(filepath.Join(image, dataName, index.Manifest), 16); err != nil {
+				t.Fatal(err)
+			}
+			if err := tryOpen(image, o); errors.Is(err, ErrDamaged) {
+				return
+			}
+			s, _ = openTest(t, image, o)
+			m, _ := s.Marks(1)
+			t.Errorf("it opens: found %t, marks %v", get(t, s, k).Found, m)
+		})
+	}
+}
+
+// One start cannot read the end of a segment. A key is deleted and reaped, and that segment is collected. Then the manifest
+// goes back. The frames that were unreadable must not make up for the numbers of those that are gone.
+func TestUnreadFramesHideNoIndexThatWentBack(t *testing.T) {
+	for _, eio := range []bool{false, true} {
+		t.Run(fmt.Sprint("eio=", eio), func(t *testing.T) {
+			first, path, o := t.TempDir(), t.TempDir(), Options{Partitions: 4}
+			k := replica.Key{Partition: 1, Bucket: "b", Key: "deleted"}
+			s, d := openTest(t, first, o)
+			put(t, s, k, "secret")
+			closeTest(t, s, d)
+			s, d = openTest(t, first, o)
+			for i := range 100 {
+				put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: fmt.Sprint(i)}, strings.Repeat("v", 1000))
+			}
+			copyDir(t, first, path) // killed
+			closeTest(t, s, d)
+			manifest := filepath.Join(path, dataName, index.Manifest)
+			before, err := os.ReadFile(manifest)
+			if err != nil {
+				t.Fatal(err)
+			}
+			bad := o
+			if eio {
+				bad.segment = func(f segmentFile) segmentFile { return unreadableEnd{f, 8192} }
+			}
+			s, d = openTest(t, path, bad)
+			if !eio {
+				endSegment(t, s)
+			}
+			if m, since := s.Marks(1); m != 0 { // healed
+				if err := s.ClearMark(t.Context(), 1, m, since); err != nil {
+					t.Fatal(err)
+				}
+			}
+			s.inTables.Store(0)
+			s.journal.collector.restFor = 0
+			tomb := tombstone(t, s, k)
+			if said, err := s.Confirm(t.Context(), 1, true, []replica.Statement{tomb}); err != nil || !said[0] {
+				t.Fatal("not confirmed", err)
+			}
+			if said := enter(t, s, 1, 5, true, tomb); !said[0] {
+				t.Fatal("not confirmed when the round is entered")
+			}
+			if n, err := s.Remove(t.Context(), 1, 5, []replica.Statement{tomb}); n != 1 || err != nil {
+				t.Fatal(n, err)
+			}
+			g := s.journal.at
+			endSegment(t, s)
+			c := &s.journal.collector
+			c.busy <- struct{}{}
+			err = s.writeMemtable(t.Context())
+			if err == nil && g.id < c.needed {
+				err = s.collectSegment(t.Context(), g) // it has only garbage, so it goes first
+			}
+			<-c.busy
+			if err != nil {
+				t.Fatal(err)
+			}
+			closeTest(t, s, d)
+			if err := os.WriteFile(manifest, before, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if err := tryOpen(path, o); errors.Is(err, ErrDamaged) {
+				return
+			}
+			s, _ = openTest(t, path, o)
+			if st := get(t, s, k); st.Found {
+				t.Errorf("it opens, and the reaped key holds %q", st.Record.Siblings[0].Value)
+			}
+		})
+	}
+}
