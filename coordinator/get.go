@@ -30,21 +30,26 @@ func (c *Coordinator) Get(ctx context.Context, req GetRequest) (GetResult, error
 }
 
 // get is Get for this package. When too few replicas answer because they are at newer epochs, it reads by these. When the key was reaped
-// meanwhile, it reads again: then nothing is left of before. If that may have happened in the last try, the read fails, or is degraded.
+// meanwhile, it reads again: then nothing is left of before. If that may have happened in the last try, the read fails.
 func (c *Coordinator) get(ctx context.Context, req GetRequest) (GetResult, error) {
+	var before vclock.VersionVector // of the last try, if it was torn
 	for try := 1; ; try++ {
 		e, err := c.epochs()
 		if err != nil {
 			return GetResult{}, err
 		}
 		res, err := c.read(ctx, e, req)
-		if res.torn && try < epochTries {
-			continue
+		// Either the try before has met what replaced a value, and this one knows that, too. Or the key was reaped by then, and
+		// this try has met nothing of before.
+		if res.torn && (before == nil || !res.Object.Context.Descends(before)) {
+			if before = res.Object.Context; try < epochTries {
+				continue
+			}
+			return GetResult{}, &QuorumError{
+				Kind: Unavailable, Parameter: "r", Required: max(count(req.R, res.N), count(req.PR, res.N)), Acked: res.Acks, N: res.N,
+				Reason: "the key may have been reaped while it was read",
+			}
 		}
-		if res.torn && !req.Sloppy {
-			return GetResult{}, &QuorumError{Kind: Unavailable, Parameter: "r", N: res.N, Reason: "the replicas differ, and are in different reap rounds"}
-		}
-		res.Degraded = res.Degraded || res.torn
 		if from, refused := refuser(err); !refused || try == epochTries || !c.newer(ctx, from, e) {
 			return res, err
 		}

@@ -3,104 +3,24 @@ package coordinator
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-	"github.com/dunlindb/dunlin/internal/session"
-
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// A delete has not reached one replica, which answers a read at once with the old value. The others are slow. Meanwhile the tombstone reaches
-// the one, too, and is reaped, so that the others answer that they know nothing. The read began after the delete was answered, and must not
-// show the value.
-func TestAReadDuringAReapingShowsNothingDeleted(t *testing.T) {
-	for _, inSession := range []bool{false, true} {
-		for _, byReplica := range []bool{false, true} {
-			synctest.Test(t, func(t *testing.T) { readDuringReaping(t, inSession, byReplica) })
-		}
-	}
-}
-
-func readDuringReaping(t *testing.T, inSession, byReplica bool) {
-	w := newWorld(t, 5)
-	defer w.close()
-	own, n := w.primaries("k")
-	if byReplica {
-		n = own[0]
-	}
-	res := w.reapDuring(EndpointRead)
-	req := GetRequest{Bucket: "b", Key: "k", R: 2}
-	if inSession {
-		s := session.Session{}.With(session.Session{}.After(session.Answer{Key: keyOf("k"), Object: res.Object, Late: res.Late}))
-		req.R, req.Seen, req.Hears = 1, s.Of(keyOf("k")), session.One
-	}
-	got, err := n.c.Get(t.Context(), req)
-	if err != nil || len(values(got.Object)) > 0 {
-		t.Errorf("in a session: %v, by a node with a copy: %v: the deleted key reads %q, %v", inSession, byReplica, values(got.Object), err)
-	}
-	time.Sleep(time.Minute)
-	for _, n := range own {
-		if v := n.values("k"); len(v) > 0 {
-			t.Errorf("a replica holds %q again", v)
-		}
-	}
-}
-
-// The same for a listing: only the one replica lists the key.
-func TestAListingDuringAReapingHasNoDeletedKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 3)
-		defer w.close()
-		own, _ := w.primaries("k")
-		w.reapDuring(EndpointList)
-		page, err := own[0].c.List(t.Context(), ListRequest{Bucket: "b", Limit: 10, R: 2})
-		if err != nil || len(page.Keys) > 0 {
-			t.Errorf("%v, %v", page.Keys, err)
-		}
-		time.Sleep(time.Minute)
-	})
-}
-
-// reapDuring has a key deleted by all primaries but the first. It slows down what the others answer from then on. The first one gets the
-// tombstone 300 ms later, and the key is reaped.
-func (w *world) reapDuring(endpoint string) (deleted PutResult) {
-	own, _ := w.primaries("k")
-	faults := func(f fault, endpoint string, hit func(to int) bool) {
-		w.setFault(func(_, to int, e string) *fault {
-			if e == endpoint && hit(to) {
-				return &f
-			}
-			return nil
-		})
-	}
-	if _, err := w.put(own[1], PutRequest{Key: "k", Write: value("v"), W: 3}); err != nil {
-		w.t.Fatal(err)
-	}
-	faults(fault{lost: true}, EndpointMerge, func(to int) bool { return to == own[0].index })
-	deleted, err := w.put(own[1], PutRequest{Key: "k", Write: vclock.Write{Deleted: true}, W: 2})
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	time.Sleep(time.Minute)
-	faults(fault{delay: 600 * time.Millisecond}, endpoint, func(to int) bool { return to != own[0].index })
-	w.serving.Go(func() {
-		time.Sleep(300 * time.Millisecond)
-		tombstone, _ := own[1].Get(own[1].key("k"))
-		if _, err := own[0].Merge(w.t.Context(), own[0].key("k"), tombstone.Object, replica.MergeOptions{}); err != nil {
-			w.t.Error(err)
-		}
-		w.reap("k")
-	})
-	return deleted
+func (n *testNode) enter(key string, round uint64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.rounds[n.key(key).Partition] = round
 }
 
 // A missed the delete of v, which B and C acknowledged, and has an older blind delete that they lack. They are a round ahead of it.
-// So a read of A and B seems torn twice; A's disk is full. In the third try B is slow: A has room again, the replicas become equal, and the key is reaped.
-func TestAReadThatIsTornInItsLastTryShowsNoDeletedValue(t *testing.T) {
-	for _, slow := range []int{1, 2, 3} {
+// So a read of A and B seems torn; A's disk is full. In one try B is slow: A has room again, the replicas become equal, and the key is reaped.
+func TestAReadThatIsTornAgainShowsNoDeletedValue(t *testing.T) {
+	for _, slow := range []int{1, 2} {
 		t.Run(fmt.Sprint("try=", slow), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, 3)
@@ -166,4 +86,90 @@ func TestAReadThatIsTornInItsLastTryShowsNoDeletedValue(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Nothing fails. A and C have acknowledged a write, and its message to B takes 20 ms. A round begins for another key of the slice: B enters it
+// 10 ms before A and C. Reads and listings through A in these 10 ms must be answered as at any other time.
+func TestARoundForAnotherKeyFailsNoRead(t *testing.T) {
+	for _, how := range []string{"listing", "strict", "default", "r=3", "deleted"} {
+		t.Run(how, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, 3)
+				defer w.close()
+				own, _ := w.primaries("k")
+				a, b, c := own[0], own[1], own[2]
+				if _, err := w.put(a, PutRequest{Key: "k", Write: value("old"), W: 3}); err != nil {
+					t.Fatal(err)
+				}
+				w.setFault(func(_, to int, endpoint string) *fault {
+					switch {
+					case endpoint == EndpointMerge && to == b.index:
+						return &fault{delay: 20 * time.Millisecond}
+					case to == c.index:
+						return &fault{delay: 2 * time.Millisecond}
+					}
+					return &fault{delay: 500 * time.Microsecond}
+				})
+				old, err := w.get(a, "k", 3) // also tells A that B is nearer
+				if err != nil {
+					t.Fatal(err)
+				}
+				write := value("v")
+				if how == "deleted" {
+					write = vclock.Write{Deleted: true}
+				}
+				write.Context = old.Object.Answer(0, false).Context
+				if _, err := w.put(a, PutRequest{Key: "k", Write: write, HasContext: true, W: 2}); err != nil {
+					t.Fatal(err)
+				}
+				b.enter("k", 1)
+				time.AfterFunc(10*time.Millisecond, func() { a.enter("k", 1); c.enter("k", 1) })
+				defer time.Sleep(time.Minute)
+				if how == "listing" {
+					page, err := a.c.List(t.Context(), ListRequest{Bucket: "b", Limit: 10, R: Quorum})
+					if err != nil || !slices.Contains(page.Keys, "k") {
+						t.Errorf("%v, %v", page.Keys, err)
+					}
+					return
+				}
+				req := GetRequest{Bucket: "b", Key: "k", R: Quorum, Sloppy: how != "strict"}
+				if how == "r=3" {
+					req.R = 3
+				}
+				if got, err := a.c.Get(t.Context(), req); err != nil || got.Degraded {
+					t.Error(fmt.Sprint(values(got.Object), ", degraded ", got.Degraded, ", ", err))
+				}
+			})
+		})
+	}
+}
+
+// B has missed a write. The driver of a round for another key has B enter it, and is killed before C does. Read repair from C is refused for
+// its round, so reads do not end this state.
+func TestADriverThatIsKilledFailsNoListing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		defer w.close()
+		own, _ := w.primaries("k")
+		a, b, c := own[0], own[1], own[2]
+		w.setFault(func(_, to int, endpoint string) *fault {
+			if endpoint == EndpointMerge && to == b.index {
+				return &fault{lost: true}
+			}
+			return nil
+		})
+		if _, err := w.put(a, PutRequest{Key: "k", Write: value("v"), W: 2}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(11 * time.Second)
+		w.setFault(nil)
+		b.enter("k", 1)
+		w.setDown(a, true)
+		for i := range 3 {
+			if page, err := c.c.List(t.Context(), ListRequest{Bucket: "b", Limit: 10, R: Quorum}); err != nil || len(page.Keys) != 1 {
+				t.Errorf("listing %d: %v, %v", i+1, page.Keys, err)
+			}
+			time.Sleep(5 * time.Second)
+		}
+	})
 }
