@@ -227,7 +227,7 @@ func (a *api) write(ctx context.Context, wr write) (written, *problem) {
 		out.shown = a.show(wr.target, res.Object, res.Acks, res.N)
 	} else {
 		out.shown = a.showWithoutToken(wr.target, res.Object, res.Acks, res.N)
-		out.unshown(wr, id, exact || wr.session == nil) // only a session is promised that no single replica shows what it has replaced
+		out.unshown(wr, id, exact)
 	}
 	out.node = cmp.Or(a.nameOf(res.Coordinator), out.node)
 	if wr.session != nil {
@@ -293,7 +293,7 @@ func (a *api) readFirst(ctx context.Context, wr *write, id vclock.WriteID) *prob
 	if !c.given() && !replace && !blind {
 		return nil
 	}
-	req := coordinator.GetRequest{Bucket: wr.bucket, Key: wr.key, R: wr.r.word, Sloppy: wr.sloppy, LastWriteWins: wr.props.LastWriteWins}
+	req := coordinator.GetRequest{Bucket: wr.bucket, Key: wr.key, R: wr.r.word, Sloppy: wr.sloppy, LastWriteWins: wr.props.LastWriteWins, Retry: id}
 	req.Seen, req.Hears = wr.session.of(wr.target)
 	res, err := a.deps.KV.Get(ctx, req)
 	if q, ok := errors.AsType[*coordinator.QuorumError](err); ok && q.Damaged && !c.given() {

@@ -17,7 +17,7 @@ func (res *written) unshown(wr write, id vclock.WriteID, exact bool) {
 }
 
 // seenBy returns the context for a client that has read what before covers and made the write of that id, and whether this is all there is to see.
-// exact: the write has replaced no more than before covers, or that does not matter.
+// exact: the write has replaced no more than before covers.
 //
 // Beside unseen siblings, the context gains the write's own dot, or nothing. A replica that is behind takes a context for the truth: it would drop a value
 // without getting what replaced it, or keep one that the write has replaced. So the write stays uncovered, and the client's next one stands beside it,

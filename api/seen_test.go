@@ -235,7 +235,7 @@ func TestContextOfARepeatedReplaceCoversNothingUnseen(t *testing.T) {
 		t.Errorf("ETag %s names a value that the client has not read", tag)
 	}
 	w.want(204, "PUT", "/kv/b/k", "alice again", headerContext, again.Get(headerContext))
-	w.holds("k", "alice again", "bob")
+	w.holds("k", "alice", "alice again", "bob") // the context cannot say what the first attempt has replaced, so it does not cover that attempt
 }
 
 // Two attempts of a PUT with replace=true have found something else to replace, so they left two copies. A third attempt finds both, and

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -211,5 +212,63 @@ func TestAnOldContextOfSiblingsPushesOutNoRequest(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		k.send(c, k.unnamed(old))
 		return x
+	})
+}
+
+// A replacing write x reaches a alone. y is acknowledged by all, and replaced by z on a alone. The retry of x comes through a node that is no primary, and
+// whose read repairs take 50 ms. Its first read finds x, and makes a context that covers y, as the api does. Then a goes down. x must not be minted with that.
+func TestARetryThatOnlyItsFirstReadFindsKeepsAnAcknowledgedWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 4)
+		defer w.close()
+		own, edge := w.primaries("k")
+		a, b, c := own[0], own[1], own[2]
+		must := func(res PutResult, err error) vclock.Context {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+			return res.Object.Answer(time.Now().UnixMilli(), false).Context
+		}
+		request := func(v string, c vclock.Context, w int) PutRequest {
+			req := PutRequest{Key: "k", Write: value(v), HasContext: true, W: w}
+			if req.Write.Context = c; v == "x" {
+				req.Write.ID = clientID(1)
+			}
+			return req
+		}
+		old := must(w.put(b, request("old", vclock.Context{}, 3)))
+		w.setFault(func(from, to int, endpoint string) *fault {
+			switch {
+			case from == a.index && endpoint == EndpointMerge:
+				return &fault{lost: true}
+			case from == edge.index && (endpoint == EndpointMerge || to == c.index):
+				return &fault{delay: 50 * time.Millisecond}
+			}
+			return nil
+		})
+		if _, err := w.put(a, request("x", old, 2)); err == nil {
+			t.Fatal("acknowledged by one replica")
+		}
+		y := must(w.put(b, request("y", old, 3)))
+		if _, err := w.put(a, request("z", y, 2)); err == nil {
+			t.Fatal("acknowledged by one replica")
+		}
+		got, err := edge.c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: 2, Retry: clientID(1)})
+		if found, _ := got.Object.Applied(clientID(1)); err != nil || !found {
+			t.Fatal(found, err)
+		}
+		s := got.Object.Answer(time.Now().UnixMilli(), false)
+		repeating := s.Context
+		for _, v := range s.Live {
+			repeating.IDs = slices.DeleteFunc(repeating.IDs, func(id vclock.WriteID) bool { return id == v.ID })
+			repeating.Vector = repeating.Vector.Without(v.Dot)
+		}
+		w.setDown(a, true)
+		must(w.put(edge, request("x", repeating, 2)))
+		got, err = w.get(b, "k", 2)
+		if v := values(got.Object); err != nil || !slices.Contains(v, "y") && !slices.Contains(v, "z") {
+			t.Errorf("a strict quorum shows %q (%v): neither y, which three replicas acknowledged, nor what replaced it", v, err)
+		}
 	})
 }

@@ -2,6 +2,8 @@ package coordinator
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -90,7 +92,9 @@ func (c *Coordinator) repairWorker() {
 		j.key.Partition = e.Partition(j.key.Bucket, j.key.Key) // it may have another number by now
 		ctx, cancel := context.WithTimeout(c.closing, 5*time.Second)
 		for _, id := range j.stale {
-			c.repairOne(ctx, e, id, j)
+			if err := c.repairOne(ctx, e, id, j); err != nil {
+				c.log.Debug("read repair failed", "peer", c.name(e)(id), "key", j.key.Key, "err", err)
+			}
 		}
 		cancel()
 	}
@@ -98,9 +102,9 @@ func (c *Coordinator) repairWorker() {
 
 // repairOne merges the object into a replica. One that is refused for its round is dropped: what it was built from may have been
 // reaped since.
-func (c *Coordinator) repairOne(ctx context.Context, e *ring.Epochs, id ring.NodeID, j repairJob) {
+func (c *Coordinator) repairOne(ctx context.Context, e *ring.Epochs, id ring.NodeID, j repairJob) error {
 	if !e.Reading().IsPrimary(j.key.Partition, id) || !c.up(e, id) {
-		return
+		return errors.New("it is down, or no primary any more")
 	}
 	var err error
 	if id == c.deps.Self {
@@ -112,7 +116,17 @@ func (c *Coordinator) repairOne(ctx context.Context, e *ring.Epochs, id ring.Nod
 	result := "ok"
 	if err != nil {
 		result = "failed"
-		c.log.Debug("read repair failed", "peer", c.name(e)(id), "key", j.key.Key, "err", err)
 	}
 	c.metrics.repairs.WithLabelValues("stale", result).Inc()
+	return err
+}
+
+// writeBack repairs the primaries that answered with less than all that was heard, and waits for that.
+func (s *getShell) writeBack(ctx context.Context, merged vclock.Object, round uint64) error {
+	for _, id := range s.core.stale(merged.Digest(s.key.Bucket, s.key.Key)) {
+		if err := s.c.repairOne(ctx, s.epochs, id, repairJob{key: s.key, object: merged, round: round}); err != nil {
+			return s.fail(Unavailable, fmt.Sprintf("an earlier attempt of the write cannot be brought to %s: %v", s.c.name(s.epochs)(id), err))
+		}
+	}
+	return nil
 }

@@ -71,6 +71,9 @@ type GetRequest struct {
 	Seen []session.Name
 	// Hears is how many replicas are heard at least, if so many are alive.
 	Hears session.Hears
+	// Retry is the id of a write that the read is made for. If an attempt of it is found, all primaries that were heard hold the result before
+	// the read returns. So the write's coordinator finds the attempt, too, and does not mint it again with a context that its client never had.
+	Retry vclock.WriteID
 }
 
 // GetResult is the merge of what at least R replicas hold; its Object is zero when the key was never written. The
