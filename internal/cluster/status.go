@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -141,7 +142,7 @@ func (c *Cluster) Gone() bool {
 			return false
 		}
 	}
-	return c.gone != "" && (c.stopReason != "" || !c.takenBackLocked())
+	return c.gone != "" && (c.behind || strings.Contains(c.stopReason, WasRemoved) || !c.takenBackLocked())
 }
 
 // takenBackLocked reports whether this node is a member in a decided epoch that it has not adopted yet. mu is held.

@@ -131,3 +131,40 @@ func TestALeaverThatIsTakenBackAndRemovedSaysSo(t *testing.T) {
 		}
 	})
 }
+
+// A member leaves, and alone knows a change of a user. It is taken back, and cannot prepare yet. Then one peer refuses it as a copy, as an older copy
+// of that peer may do until the operator stops it. The member has not handed over, so it must not say that it has left.
+func TestALeaverThatIsTakenBackAndRefusedIsNotGone(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, nodes := w.members(4)
+		w.kill(nodes[3])
+		cfgs[3].HandedOver = func() error { return errors.New("no member that stays knows all users") }
+		cfgs[3].Prepare = func(_ context.Context, e *ring.Epochs) error {
+			if e.At(3) != nil {
+				return errors.New("nobody tells the reap rounds")
+			}
+			return nil
+		}
+		nodes[3] = w.start(cfgs[3], addrOf(4))
+		w.awaitReady(time.Minute, nodes...)
+		w.awaitWhole(time.Minute, nodes...)
+		w.awaitVoters(nodes...)
+		stay, d := nodes[:3], nodes[3]
+		before := d.Ring().Layout()
+		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+		w.awaitEpoch(time.Minute, 2, stay...)
+		back := func(newest ring.Layout, _ []ring.Layout) (ring.Layout, error) { return newest.Back(before) }
+		if _, err := nodes[0].Change(t.Context(), "cancel", back); err != nil {
+			t.Fatal(err)
+		}
+		w.await(time.Minute, "d hears of it", func() bool { return d.Heard() == 3 })
+		time.Sleep(time.Second)
+		if d.Gone() {
+			t.Fatal("it is gone before the refusal")
+		}
+		d.Refused(nodes[1].cfg.Self, RolledBack)
+		if d.Gone() {
+			t.Errorf("it is a member of epoch 3, has not handed over, and is gone; it says: %v", d.Ready())
+		}
+	})
+}
