@@ -43,8 +43,8 @@ type collector struct {
 	// When the index has written the memtable of this number, and all before it, to tables, segments are needed from checkpoint on.
 	memtable   int
 	checkpoint uint32
-	version    uint64 // of all that is in these memtables, and before checkpoint
-	frame      uint64 // all before it are in these memtables, or in tables
+	version    uint64   // of all that is in these memtables, and before checkpoint
+	told       position // all frames before it are in these memtables, or in tables
 	// Until rest, no table is written only so that something can be reaped: for restFor times as long as the last one took.
 	rest    time.Time
 	restFor int
@@ -233,14 +233,14 @@ func (s *Store) checkpoint(anew bool) error {
 		if err := syncPath(s.dir.data()); err != nil { // the tables' names
 			return err
 		}
-		if err := s.dir.tablesHave(c.frame); err != nil {
+		if err := s.dir.tablesHave(c.told); err != nil {
 			return err
 		}
 		c.needed, anew = c.checkpoint, true
 		s.inTables.Store(max(s.inTables.Load(), c.version))
 	}
 	if anew {
-		c.memtable, c.checkpoint, c.version, c.frame = last, at, version, told.next
+		c.memtable, c.checkpoint, c.version, c.told = last, at, version, told
 	}
 	return nil
 }

@@ -252,21 +252,22 @@ func (d *Dir) journalSeed(drawn uint64) (uint64, error) {
 	return drawn, d.mark(func(m *marker) { m.JournalSeed = drawn })
 }
 
-// opened notes durably that a store runs, which also consumes the mark of a clean stop. The index's tables have all before tablesFrame. lost: the
+// opened notes durably that a store runs, which also consumes the mark of a clean stop. The index's tables have all before a position. lost: the
 // last run may have lost something.
-func (d *Dir) opened(durability Durability, tablesFrame uint64, lost bool) error {
+func (d *Dir) opened(durability Durability, tables position, lost bool) error {
 	return d.mark(func(m *marker) {
 		m.Store, m.CleanStop, m.Durability, m.MayHaveLost = true, false, durability.String(), false
-		m.TablesFrame, m.RoundsLost = max(m.TablesFrame, tablesFrame), m.RoundsLost || lost
+		m.TablesFrame, m.TablesSegment = max(m.TablesFrame, tables.next), max(m.TablesSegment, tables.segment)
+		m.RoundsLost = m.RoundsLost || lost
 	})
 }
 
-// tablesHave notes durably that the index's tables have all frames before one. Without room for that it fails with ErrFull.
-func (d *Dir) tablesHave(frame uint64) error {
-	if frame <= d.marked().TablesFrame {
+// tablesHave notes durably that the index's tables have all frames before a position. Without room for that it fails with ErrFull.
+func (d *Dir) tablesHave(p position) error {
+	if p.next <= d.marked().TablesFrame {
 		return nil
 	}
-	err := d.mark(func(m *marker) { m.TablesFrame = frame })
+	err := d.mark(func(m *marker) { m.TablesFrame, m.TablesSegment = p.next, p.segment })
 	if isNoRoom(err) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}

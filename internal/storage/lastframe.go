@@ -32,14 +32,14 @@ func (r *replay) lookBehind() error {
 	if err != nil || size <= offset {
 		return err
 	}
-	rest, err := (&frames{g: r.last}).window(offset, int(min(size-offset, maxFrame)))
-	if err != nil || isCutShort(rest, offset, r.last.salt) {
+	f := &frames{g: r.last}
+	rest, err := f.window(offset, int(min(size-offset, maxFrame)))
+	if err != nil || f.blind == 0 && isCutShort(rest, offset, r.last.salt) {
 		return err
 	}
 	if err := r.miss(); err != nil {
 		return err
 	}
-	r.salvaged = true
 	return r.salvageEnd()
 }
 

@@ -35,6 +35,10 @@ type marker struct {
 	JournalSeed uint64 `json:"journal_seed,string,omitempty"`
 	// TablesFrame: the index's tables have all frames before this one. So the journal may have been collected up to there, and keys reaped. 0: unknown.
 	TablesFrame uint64 `json:"tables_frame,string,omitempty"`
+	// TablesSegment is the segment in which the tables have that position. Numbers of frames may be used again after a loss, those of segments not.
+	TablesSegment uint32 `json:"tables_segment,omitempty"`
+	// UpgradedVersion: the index had this version in format 1, whose records are in no frame.
+	UpgradedVersion uint64 `json:"upgraded_version,string,omitempty"`
 	// RoundsLost: a run may have lost reap rounds, and the node has not yet entered those of the other members.
 	RoundsLost bool `json:"rounds_lost,omitempty"`
 	// Checksum is of all other fields. Earlier releases write none.

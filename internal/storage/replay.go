@@ -49,11 +49,11 @@ func (s *Store) replayJournal() (lost bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	least := s.dir.marked().TablesFrame
-	if least > 1 && from.next == 0 { // records of format 1 are in no frame
-		return false, errors.New("the index has gone back to before its first frame")
+	if from.next == 0 {
+		if err := s.checkUpgraded(); err != nil {
+			return false, err
+		}
 	}
-	s.upgraded = from.next == 0 && s.index.Version() > 0
 	s.inTables.Store(version)
 	seed, err := s.dir.journalSeed(s.random())
 	if err != nil {
@@ -63,6 +63,8 @@ func (s *Store) replayJournal() (lost bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	m := s.dir.marked()
+	least := position{segment: m.TablesSegment, next: m.TablesFrame}
 	r := replay{j: j, to: s.index.Bulk(), from: from, ahead: s.index.Version() > version, least: least, suspect: s.dir.suspect}
 	if err := r.run(); err != nil {
 		return false, errors.Join(err, j.close())
@@ -73,11 +75,10 @@ func (s *Store) replayJournal() (lost bool, err error) {
 	}
 	j.next, j.told = r.next, from
 	j.synced.Store(r.next - 1) // all that was found was synced before
-	j.next += r.unread         // a later start may read these frames: their numbers are not used again
-	if r.salvaged {
-		j.next++ // until tables have what was salvaged, each start is to find the hole
+	if r.lost {
+		j.next++ // until the tables are past the loss, each start is to find a hole, also one that can read everything
 	}
-	j.collector.needed, j.collector.checkpoint, j.collector.frame = from.segment, from.segment, max(from.next, 1)
+	j.collector.needed, j.collector.checkpoint, j.collector.told = from.segment, from.segment, position{from.segment, from.offset, max(from.next, 1)}
 	if !r.mayGoOn() || j.goOn(r.last) != nil {
 		if err := j.begin(next); err != nil {
 			return false, errors.Join(err, j.close())
@@ -105,9 +106,7 @@ type replay struct {
 	last     *segment // that was read
 	headless bool     // last has no header
 	ahead    bool     // the index's tables may refer to frames behind from, in the same segment
-	least    uint64   // the index's tables had all frames before this one; 0: no journal is known to have been there
-	salvaged bool     // the index got records of a damaged frame that no later frame shows to be missing
-	unread   uint64   // at most so many frames are in what could not be read at the end
+	least    position // the index's tables had all frames before it; zero: no journal is known to have been there
 	latest   extent   // the frame that was told last
 	// suspect notes durably that frames are lost.
 	suspect func() error
@@ -117,7 +116,7 @@ func (r *replay) run() error {
 	defer r.to.Discard()
 	r.next = max(r.from.next, 1)
 	all := *r.j.segments.Load()
-	if r.from.segment != 0 && all[r.from.segment] == nil || r.least != 0 && len(all) == 0 {
+	if r.from.segment != 0 && all[r.from.segment] == nil || r.least.next != 0 && len(all) == 0 {
 		if err := r.miss(); err != nil {
 			return err
 		}
@@ -167,8 +166,13 @@ func (r *replay) miss() error {
 // reachedTables returns an error if the index lacks frames that its tables once had. It may hold values then whose tombstones were reaped, and no mark
 // would keep these from spreading.
 func (r *replay) reachedTables() error {
-	if r.next < r.least {
-		return fmt.Errorf("the index has gone back: it had all frames before %d, and neither it nor the journal has frame %d", r.least, r.next)
+	segment := r.from.segment
+	if r.last != nil {
+		segment = r.last.id
+	}
+	if r.next < r.least.next || segment < r.least.segment {
+		return fmt.Errorf("the index has gone back: it had all before frame %d in segment %d, and the journal brings it to frame %d in segment %d",
+			r.least.next, r.least.segment, r.next, segment)
 	}
 	return nil
 }
@@ -209,12 +213,6 @@ func (r *replay) segment(g *segment) error {
 		return err
 	}
 	g.end.Store(f.offset)
-	if f.offset > begin {
-		r.unread = 0
-	}
-	if f.blind > f.offset {
-		r.unread += uint64(max(size-f.offset, 0)) / frameHeader
-	}
 	lost = f.blind > f.offset          // what is missing before a frame, its number tells
 	if headless && f.offset == begin { // a crash while the segment was begun leaves nothing behind the header
 		end, err := f.atEnd()

@@ -47,8 +47,6 @@ type Store struct {
 	drops    dropTable
 	lost     bool // the last run may have lost something
 
-	upgraded bool // the index had tables without a position when it was opened
-
 	frameAtOpen uint64 // see FrameAtOpen
 	// inTables: the tables of the index have all changes up to this version, and a start reads none of these from the journal again.
 	inTables atomic.Uint64
@@ -173,7 +171,6 @@ func (s *Store) open() (err error) {
 	}
 	s.snapshots, s.recent = newSnapshots(s.index.Snapshot), newRecent(s.opt.CacheBytes)
 	s.deleted.before = s.snapshots.version()
-	s.vouchForUpgrade()
 	s.start()
 	if err := s.register(); err != nil {
 		s.halt()
@@ -259,12 +256,12 @@ func (s *Store) openJournal() (damaged bool, err error) {
 // settle puts what the index did while opening on the disk, then notes that a store runs.
 func (s *Store) settle(path string) error {
 	if s.dir.disk != nil {
-		return errors.Join(s.dir.syncData(), s.dir.opened(s.opt.Durability, 0, s.lost))
+		return errors.Join(s.dir.syncData(), s.dir.opened(s.opt.Durability, position{}, s.lost))
 	}
 	if err := errors.Join(s.journal.syncAll(), syncPath(path)); err != nil {
 		return err
 	}
-	return s.dir.opened(s.opt.Durability, s.journal.collector.frame, s.lost)
+	return s.dir.opened(s.opt.Durability, s.journal.collector.told, s.lost)
 }
 
 func (s *Store) start() {

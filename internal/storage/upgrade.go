@@ -2,8 +2,8 @@ package storage
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -114,14 +114,17 @@ func (s *Store) upgrade() error {
 	return nil
 }
 
-// vouchForUpgrade gives the tables a position, and notes that, where they may have records that are in no frame.
-func (s *Store) vouchForUpgrade() {
-	if s.keepsNothing() || s.dir.disk != nil || !s.upgraded {
-		return
+// checkUpgraded is for an index without a position in the journal: a new one, one of format 1, or one that has gone back. Records of format 1 are in no
+// frame, so their version is noted, and an index that lacks them is refused.
+func (s *Store) checkUpgraded() error {
+	m, version := s.dir.marked(), s.index.Version()
+	switch {
+	case m.TablesFrame > 1 || version < m.UpgradedVersion:
+		return errors.New("the index has gone back to before its first frame")
+	case version == m.UpgradedVersion:
+		return nil
 	}
-	if err := s.writeMemtable(context.Background()); err != nil {
-		s.log.Warn("the index cannot write a table; the next start tries again", "op", "open", "err", err)
-	}
+	return s.dir.mark(func(m *marker) { m.UpgradedVersion = version })
 }
 
 // checkJournal refuses a directory whose journal is lost.

@@ -192,10 +192,10 @@ var tested = proofs{
 		"internal/storage/batch.go", "if o.write == nil && !o.remove && !o.move && o.opt.Round < round {", "if o.write == nil && !o.remove && !o.move && o.opt.Round < round && !PLANTED {",
 	}, "internal/storage TestStaleRoundIsRefusedAtomically"}, {mutant{
 		"index-went-back", "an index that lacks what its tables once had is opened, and spreads reaped values",
-		"internal/storage/replay.go", "	if r.next < r.least {", "	if r.next < r.least && !PLANTED {",
+		"internal/storage/replay.go", "	if r.next < r.least.next || segment < r.least.segment {", "	if !PLANTED && (r.next < r.least.next || segment < r.least.segment) {",
 	}, "internal/storage TestAnIndexThatWentBackIsRefused"}, {mutant{
 		"last-frame-cut", "any damage of the last frame passes for a commit that was cut short",
-		"internal/storage/lastframe.go", "	if err != nil || isCutShort(", "	if err != nil || PLANTED || isCutShort(",
+		"internal/storage/lastframe.go", "	if err != nil || f.blind == 0 &&", "	if err != nil || PLANTED || f.blind == 0 &&",
 	}, "internal/storage TestADamagedLastFrameBringsNoOlderValue"}, {mutant{
 		"sync-forgotten", "a frame whose sync has failed counts as synced after a restart",
 		"internal/storage/lastframe.go", "	if r.latest.size == 0 {", "	if r.latest.size == 0 || PLANTED {",
