@@ -121,6 +121,30 @@ func (c *Coordinator) repairOne(ctx context.Context, e *ring.Epochs, id ring.Nod
 	return err
 }
 
+// repair hands what the read found to be behind to the repair workers.
+func (s *getShell) repair(merged vclock.Object, round uint64) {
+	if len(s.core.objects) == 1 && len(s.failures()) == 0 {
+		only := true
+		for i := range s.core.replicas {
+			only = only && !s.core.replicas[i].answer.incomplete && !s.core.replicas[i].fallback
+		}
+		if only {
+			return // all that answered hold the same
+		}
+	}
+	digest := vclock.Digest{}
+	if !merged.IsZero() {
+		digest = merged.Digest(s.key.Bucket, s.key.Key)
+	}
+	stale := s.core.stale(digest)
+	for _, id := range stale {
+		s.trace.add("repair", id, "stale")
+	}
+	if len(stale) > 0 && !s.c.repairs.add(repairJob{key: s.key, object: merged, round: round, stale: stale}) {
+		s.c.metrics.dropped.Inc()
+	}
+}
+
 // writeBack repairs the primaries that answered with less than all that was heard, and waits for that.
 func (s *getShell) writeBack(ctx context.Context, merged vclock.Object, round uint64) error {
 	for _, id := range s.core.stale(merged.Digest(s.key.Bucket, s.key.Key)) {
