@@ -27,6 +27,7 @@ type write struct {
 	hasContext  bool
 	idempotency string // the client's key; "" when it gave none
 	conditions  conditions
+	found       *coordinator.GetResult // the read before the write, if it shows an earlier attempt
 }
 
 // written is a write that was acknowledged.
@@ -218,7 +219,7 @@ func (a *api) write(ctx context.Context, wr write) (written, *problem) {
 	}
 	exact := !wr.deleted || !wr.context.IsZero() // the coordinator reads for a delete without a context
 	if res.Repeated {
-		exact = exact && wr.context.Vector.Equal(seen.Vector)
+		exact = exact && wr.found == nil && wr.context.Vector.Equal(seen.Vector)
 		wr.context = seen // nothing that was read for the client has been replaced
 	}
 	// If a delete finds nothing to delete, the coordinator calls it repeated, too.
@@ -245,8 +246,8 @@ func (a *api) putRequest(ctx context.Context, wr write, id vclock.WriteID) coord
 			Value: wr.value, ContentType: wr.contentType, Expiry: wr.expiry, Deleted: wr.deleted, ID: id,
 			Context: wr.context, LastWriteWins: wr.props.LastWriteWins,
 		},
-		HasContext: wr.hasContext,
-		W:          wr.w.word, DW: wr.dw, PW: wr.pw, R: wr.r.word, Sloppy: wr.sloppy,
+		HasContext: wr.hasContext, Found: wr.found,
+		W: wr.w.word, DW: wr.dw, PW: wr.pw, R: wr.r.word, Sloppy: wr.sloppy,
 		ReturnBody: wr.returnBody,
 		Trace:      traceOf(ctx),
 	}
@@ -293,7 +294,7 @@ func (a *api) readFirst(ctx context.Context, wr *write, id vclock.WriteID) *prob
 	if !c.given() && !replace && !blind {
 		return nil
 	}
-	req := coordinator.GetRequest{Bucket: wr.bucket, Key: wr.key, R: wr.r.word, Sloppy: wr.sloppy, LastWriteWins: wr.props.LastWriteWins, Retry: id}
+	req := coordinator.GetRequest{Bucket: wr.bucket, Key: wr.key, R: wr.r.word, Sloppy: wr.sloppy, LastWriteWins: wr.props.LastWriteWins}
 	req.Seen, req.Hears = wr.session.of(wr.target)
 	res, err := a.deps.KV.Get(ctx, req)
 	if q, ok := errors.AsType[*coordinator.QuorumError](err); ok && q.Damaged && !c.given() {
@@ -313,20 +314,19 @@ func (a *api) readFirst(ctx context.Context, wr *write, id vclock.WriteID) *prob
 	if err != nil {
 		return a.failure(err, true)
 	}
+	if applied { // by an earlier attempt, whose condition held then
+		wr.found = &res
+		return nil
+	}
 	s := a.show(wr.target, res.Object, res.Acks, res.N)
-	// If the request was applied by an earlier attempt, its condition held then.
-	if !applied && (!c.allows(s) || !c.isNews(s, s.tags()...)) {
+	if !c.allows(s) || !c.isNews(s, s.tags()...) {
 		return c.failed().of(s)
 	}
 	named := c.match.given() && !c.match.any // a client that names the version has seen it
 	if !replace && (wr.hasContext || !named && !wr.deleted) {
 		return nil
 	}
-	seen := s.Context
-	if applied {
-		seen = repeating(s)
-	}
-	wr.context, wr.hasContext = union(wr.context, seen), true // without a context, the coordinator of a delete would read again
+	wr.context, wr.hasContext = union(wr.context, s.Context), true // without a context, the coordinator of a delete would read again
 	return nil
 }
 

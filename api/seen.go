@@ -50,19 +50,6 @@ func seenBy(s shown, before vclock.Context, id vclock.WriteID, exact bool) (cont
 	return context, false
 }
 
-// repeating returns the context of a write whose first attempt a read has found: it covers what has been replaced by now, also by that
-// attempt, and nothing that is there. Other values may have come after the first attempt. And if the context covered the attempt itself,
-// the coordinator would name a second write, which stays when somebody replaces the first one.
-func repeating(s shown) vclock.Context {
-	c := s.Context
-	c.IDs = slices.Clone(c.IDs)
-	for _, v := range slices.Concat(s.Live, s.Twins, s.Deleted) {
-		c.IDs = slices.DeleteFunc(c.IDs, func(id vclock.WriteID) bool { return id == v.ID })
-		c.Vector = c.Vector.Without(v.Dot)
-	}
-	return c
-}
-
 // union covers what either context covers.
 func union(c, d vclock.Context) vclock.Context {
 	ids := slices.Concat(c.IDs, d.IDs)

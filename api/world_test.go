@@ -65,6 +65,9 @@ func (k *replicaKV) Put(ctx context.Context, req coordinator.PutRequest) (coordi
 	k.puts = append(k.puts, req)
 	id := [2]string{req.Bucket, req.Key}
 	cur := k.records[id]
+	if req.Found != nil {
+		cur = cur.Absorb(req.Found.Object) // so Mint finds the request
+	}
 	if req.Write.Deleted && !req.HasContext {
 		req.Write.Context = cur.Answer(0, false).Context
 	}

@@ -216,7 +216,7 @@ func TestAnOldContextOfSiblingsPushesOutNoRequest(t *testing.T) {
 }
 
 // A replacing write x reaches a alone. y is acknowledged by all, and replaced by z on a alone. The retry of x comes through a node that is no primary, and
-// whose read repairs take 50 ms. Its first read finds x, and makes a context that covers y, as the api does. Then a goes down. x must not be minted with that.
+// whose read repairs take 50 ms. Its first read finds x and z. Then a goes down. b and c must get both.
 func TestARetryThatOnlyItsFirstReadFindsKeepsAnAcknowledgedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 4)
@@ -254,21 +254,19 @@ func TestARetryThatOnlyItsFirstReadFindsKeepsAnAcknowledgedWrite(t *testing.T) {
 		if _, err := w.put(a, request("z", y, 2)); err == nil {
 			t.Fatal("acknowledged by one replica")
 		}
-		got, err := edge.c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: 2, Retry: clientID(1)})
+		got, err := edge.c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: 2})
 		if found, _ := got.Object.Applied(clientID(1)); err != nil || !found {
 			t.Fatal(found, err)
 		}
-		s := got.Object.Answer(time.Now().UnixMilli(), false)
-		repeating := s.Context
-		for _, v := range s.Live {
-			repeating.IDs = slices.DeleteFunc(repeating.IDs, func(id vclock.WriteID) bool { return id == v.ID })
-			repeating.Vector = repeating.Vector.Without(v.Dot)
-		}
 		w.setDown(a, true)
-		must(w.put(edge, request("x", repeating, 2)))
+		retry := request("x", vclock.Context{}, 2)
+		retry.Found = &got
+		if res, err := w.put(edge, retry); err != nil || !res.Repeated {
+			t.Fatalf("repeated: %t, %v", res.Repeated, err)
+		}
 		got, err = w.get(b, "k", 2)
-		if v := values(got.Object); err != nil || !slices.Contains(v, "y") && !slices.Contains(v, "z") {
-			t.Errorf("a strict quorum shows %q (%v): neither y, which three replicas acknowledged, nor what replaced it", v, err)
+		if v := values(got.Object); err != nil || len(v) != 2 || !slices.Contains(v, "x") || !slices.Contains(v, "z") {
+			t.Errorf("a strict quorum shows %q, %v", v, err)
 		}
 	})
 }

@@ -141,13 +141,7 @@ func (c *Coordinator) read(ctx context.Context, e *ring.Epochs, req GetRequest) 
 		return GetResult{}, err
 	}
 	merged, round := s.core.merged()
-	if found, _ := merged.Applied(req.Retry); found {
-		if err := s.writeBack(ctx, merged, round); err != nil {
-			return GetResult{}, err
-		}
-	} else {
-		s.repair(merged, round)
-	}
+	s.repair(merged, round)
 	if s.trace != nil {
 		s.trace.add("result", c.deps.Self, fmt.Sprintf("%d of %d heard", s.core.heard(), len(candidates)))
 	}

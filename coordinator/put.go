@@ -31,6 +31,9 @@ func (c *Coordinator) Put(ctx context.Context, req PutRequest) (PutResult, error
 }
 
 func (c *Coordinator) put(ctx context.Context, req PutRequest) (PutResult, error) {
+	if req.Found != nil {
+		return c.confirm(ctx, req)
+	}
 	outcome := None
 	for try := 1; ; try++ {
 		e, err := c.epochs()

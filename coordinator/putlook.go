@@ -54,11 +54,28 @@ func (s *putShell) lookFirst(ctx context.Context) (res PutResult, done bool, err
 		req.Write = req.Write.After(got.Object, begin.UnixMilli())
 		return PutResult{}, false, s.catchUpWith(ctx, got, since)
 	}
-	// The write is there already, but perhaps on fewer replicas than this request asks for.
-	s.object, s.reapRound, s.hinted = got.Object, got.round, s.hintTarget() != (ring.NodeID{})
-	res, err = s.await(ctx)
-	res.Repeated = err == nil
+	res, err = s.repeat(ctx, got)
 	return res, true, err
+}
+
+// repeat is for a write that a read has found: it is there already, but perhaps on fewer replicas than this request asks for.
+func (s *putShell) repeat(ctx context.Context, got GetResult) (PutResult, error) {
+	s.object, s.reapRound, s.hinted = got.Object, got.round, s.hintTarget() != (ring.NodeID{})
+	res, err := s.await(ctx)
+	res.Repeated = err == nil
+	return res, err
+}
+
+// confirm does a write with PutRequest.Found. Any node can, since nothing is minted.
+func (c *Coordinator) confirm(ctx context.Context, req PutRequest) (PutResult, error) {
+	op, err := c.begin()
+	if err != nil {
+		return PutResult{}, err
+	}
+	s := &putShell{c: c, key: replica.Key{Bucket: req.Bucket, Key: req.Key}, req: req, op: op}
+	defer func() { s.op.release() }() // its last round's
+	s.beginRound()
+	return s.repeat(ctx, *req.Found)
 }
 
 // look reads R replicas, and tells since when.

@@ -2,8 +2,6 @@ package coordinator
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -79,48 +77,6 @@ func (q *repairQueue) close() {
 	close(q.ready)
 }
 
-func (c *Coordinator) repairWorker() {
-	for k := range c.repairs.ready {
-		if c.closing.Err() != nil {
-			return
-		}
-		j := c.repairs.take(k)
-		e := c.deps.View.Epochs()
-		if e == nil {
-			continue
-		}
-		j.key.Partition = e.Partition(j.key.Bucket, j.key.Key) // it may have another number by now
-		ctx, cancel := context.WithTimeout(c.closing, 5*time.Second)
-		for _, id := range j.stale {
-			if err := c.repairOne(ctx, e, id, j); err != nil {
-				c.log.Debug("read repair failed", "peer", c.name(e)(id), "key", j.key.Key, "err", err)
-			}
-		}
-		cancel()
-	}
-}
-
-// repairOne merges the object into a replica. One that is refused for its round is dropped: what it was built from may have been
-// reaped since.
-func (c *Coordinator) repairOne(ctx context.Context, e *ring.Epochs, id ring.NodeID, j repairJob) error {
-	if !e.Reading().IsPrimary(j.key.Partition, id) || !c.up(e, id) {
-		return errors.New("it is down, or no primary any more")
-	}
-	var err error
-	if id == c.deps.Self {
-		_, err = c.deps.Local.Merge(ctx, j.key, j.object, replica.MergeOptions{Round: j.round})
-	} else {
-		m := mergeMessage{epoch: e.Newest().Epoch(), bucket: j.key.Bucket, key: j.key.Key, round: j.round, object: j.object}
-		_, err = c.call(ctx, id, EndpointMerge, m.encode())
-	}
-	result := "ok"
-	if err != nil {
-		result = "failed"
-	}
-	c.metrics.repairs.WithLabelValues("stale", result).Inc()
-	return err
-}
-
 // repair hands what the read found to be behind to the repair workers.
 func (s *getShell) repair(merged vclock.Object, round uint64) {
 	if len(s.core.objects) == 1 && len(s.failures()) == 0 {
@@ -145,12 +101,42 @@ func (s *getShell) repair(merged vclock.Object, round uint64) {
 	}
 }
 
-// writeBack repairs the primaries that answered with less than all that was heard, and waits for that.
-func (s *getShell) writeBack(ctx context.Context, merged vclock.Object, round uint64) error {
-	for _, id := range s.core.stale(merged.Digest(s.key.Bucket, s.key.Key)) {
-		if err := s.c.repairOne(ctx, s.epochs, id, repairJob{key: s.key, object: merged, round: round}); err != nil {
-			return s.fail(Unavailable, fmt.Sprintf("an earlier attempt of the write cannot be brought to %s: %v", s.c.name(s.epochs)(id), err))
+func (c *Coordinator) repairWorker() {
+	for k := range c.repairs.ready {
+		if c.closing.Err() != nil {
+			return
 		}
+		j := c.repairs.take(k)
+		e := c.deps.View.Epochs()
+		if e == nil {
+			continue
+		}
+		j.key.Partition = e.Partition(j.key.Bucket, j.key.Key) // it may have another number by now
+		ctx, cancel := context.WithTimeout(c.closing, 5*time.Second)
+		for _, id := range j.stale {
+			c.repairOne(ctx, e, id, j)
+		}
+		cancel()
 	}
-	return nil
+}
+
+// repairOne merges the object into a replica. One that is refused for its round is dropped: what it was built from may have been
+// reaped since.
+func (c *Coordinator) repairOne(ctx context.Context, e *ring.Epochs, id ring.NodeID, j repairJob) {
+	if !e.Reading().IsPrimary(j.key.Partition, id) || !c.up(e, id) {
+		return
+	}
+	var err error
+	if id == c.deps.Self {
+		_, err = c.deps.Local.Merge(ctx, j.key, j.object, replica.MergeOptions{Round: j.round})
+	} else {
+		m := mergeMessage{epoch: e.Newest().Epoch(), bucket: j.key.Bucket, key: j.key.Key, round: j.round, object: j.object}
+		_, err = c.call(ctx, id, EndpointMerge, m.encode())
+	}
+	result := "ok"
+	if err != nil {
+		result = "failed"
+		c.log.Debug("read repair failed", "peer", c.name(e)(id), "key", j.key.Key, "err", err)
+	}
+	c.metrics.repairs.WithLabelValues("stale", result).Inc()
 }

@@ -30,6 +30,9 @@ func count(k, n int) int {
 type PutRequest struct {
 	Bucket, Key string
 	Write       vclock.Write
+	// Found is a read of this node that shows an earlier attempt of the write, or nil. What it found is brought to W replicas, and nothing is minted:
+	// another read may miss the attempt, and nobody knows the context that was read for it.
+	Found *GetResult
 	// HasContext: the client sent Write.Context; else a node may have read it for the client. A delete without one deletes what a
 	// read of R replicas sees.
 	HasContext bool
@@ -71,9 +74,6 @@ type GetRequest struct {
 	Seen []session.Name
 	// Hears is how many replicas are heard at least, if so many are alive.
 	Hears session.Hears
-	// Retry is the id of a write that the read is made for. If an attempt of it is found, all primaries that were heard hold the result before
-	// the read returns. So the write's coordinator finds the attempt, too, and does not mint it again with a context that its client never had.
-	Retry vclock.WriteID
 }
 
 // GetResult is the merge of what at least R replicas hold; its Object is zero when the key was never written. The
