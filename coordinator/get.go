@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/replica"
@@ -32,17 +33,17 @@ func (c *Coordinator) Get(ctx context.Context, req GetRequest) (GetResult, error
 // get is Get for this package. When too few replicas answer because they are at newer epochs, it reads by these. When the key was reaped
 // meanwhile, it reads again: then nothing is left of before. If that may have happened in the last try, the read fails.
 func (c *Coordinator) get(ctx context.Context, req GetRequest) (GetResult, error) {
-	var before vclock.VersionVector // of the last try, if it was torn
+	var before []vclock.Object // of the tries that were torn
 	for try := 1; ; try++ {
 		e, err := c.epochs()
 		if err != nil {
 			return GetResult{}, err
 		}
 		res, err := c.read(ctx, e, req)
-		// Either the try before has met what replaced a value, and this one knows that, too. Or the key was reaped by then, and
+		// Either an earlier try has met what replaced a value, and this one knows that, too. Or the key was reaped by then, and
 		// this try has met nothing of before.
-		if res.torn && (before == nil || !res.Object.Context.Descends(before)) {
-			if before = res.Object.Context; try < epochTries {
+		if res.torn && !slices.ContainsFunc(before, func(b vclock.Object) bool { return knowsAll(res.Object, b) }) {
+			if before = append(before, res.Object); try < epochTries {
 				continue
 			}
 			return GetResult{}, &QuorumError{
@@ -54,6 +55,14 @@ func (c *Coordinator) get(ctx context.Context, req GetRequest) (GetResult, error
 			return res, err
 		}
 	}
+}
+
+// knowsAll reports whether o knows all that before knew, and shows nothing that before knew to be replaced. Contexts alone cannot tell: a stale
+// copy supplies the births that another one has pruned.
+func knowsAll(o, before vclock.Object) bool {
+	return o.Context.Descends(before.Context) && !slices.ContainsFunc(o.Siblings, func(s vclock.Sibling) bool {
+		return before.Context.Covers(s.Dot) && !slices.ContainsFunc(before.Siblings, func(b vclock.Sibling) bool { return b.Dot == s.Dot })
+	})
 }
 
 // nobody is no index of a replica.

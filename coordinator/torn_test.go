@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -170,6 +171,108 @@ func TestADriverThatIsKilledFailsNoListing(t *testing.T) {
 				t.Errorf("listing %d: %v, %v", i+1, page.Keys, err)
 			}
 			time.Sleep(5 * time.Second)
+		}
+	})
+}
+
+// B has restarted often, so the key's vector can be pruned. x replaces v on B and C; the message to A is lost. A is the first to enter a round for another
+// key, so a read through A is torn. Its second try reads v at A, and its calls take 3 s. Meanwhile A gets x, and a round prunes the birth of v.
+// B answers x without that birth. A's old context supplies it, so the try seems to know all that the first one knew.
+func TestAReadThatIsTornByPruningShowsNoReplacedValue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		defer w.close()
+		own, _ := w.primaries("k")
+		a, b, c := own[0], own[1], own[2]
+		k := a.key("k")
+		var seen vclock.Context
+		write := func(v string, acks int) {
+			b.mu.Lock()
+			b.incarnation += 10
+			b.mu.Unlock()
+			x := value(v)
+			x.Context = seen
+			res, err := w.put(b, PutRequest{Key: "k", Write: x, HasContext: true, W: acks})
+			if err != nil {
+				t.Fatal(err)
+			}
+			seen = res.Object.Answer(0, false).Context
+			time.Sleep(time.Minute)
+		}
+		for range 24 {
+			write("v", 3)
+		}
+		w.setFault(func(_, to int, _ string) *fault { return &fault{lost: to == a.index} })
+		write("x", 2)
+		a.enter("k", 1)
+		reads := 0
+		w.setFault(func(_, _ int, endpoint string) *fault {
+			if endpoint != EndpointRead {
+				return nil
+			}
+			if reads++; reads == 2 || reads == 3 { // the second try, and its hedge
+				return &fault{delay: 3 * time.Second}
+			}
+			return nil
+		})
+		time.AfterFunc(100*time.Millisecond, func() {
+			b.enter("k", 1)
+			c.enter("k", 1)
+			got, _ := b.Get(k)
+			if _, err := a.Merge(context.Background(), k, got.Object, replica.MergeOptions{Round: got.Round}); err != nil {
+				t.Error(err)
+			}
+		})
+		time.AfterFunc(2*time.Second, func() {
+			for _, n := range own {
+				n.mu.Lock()
+				r := n.records[k]
+				before := len(r.Context)
+				r.Object = r.Object.Pruned()
+				if before < 24 || before-len(r.Context) < 12 {
+					t.Errorf("%d entries, then %d: no candidate", before, len(r.Context))
+				}
+				n.records[k], n.rounds[k.Partition] = r, 2
+				n.mu.Unlock()
+			}
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		got, err := a.c.Get(ctx, GetRequest{Bucket: "b", Key: "k", R: 2, PR: 2})
+		time.Sleep(time.Minute)
+		if v := values(got.Object); err != nil || !slices.Equal(v, []string{"x"}) {
+			t.Errorf("pr=2 shows %q (%v, degraded %v); x replaced v with w=2 a minute before", v, err, got.Degraded)
+		}
+	})
+}
+
+// Nothing fails. B and C each coordinate a write whose messages take 100 ms, and A is the first to enter a round for another key. The tries of a read
+// through A hear B, C and B, since the other one is slow each time. No try knows all that the one before knew, but the third knows all that the first did.
+func TestWritesUnderWayFailNoTornRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		defer w.close()
+		defer time.Sleep(time.Minute)
+		own, _ := w.primaries("k")
+		tries := 0
+		w.setFault(func(_, to int, endpoint string) *fault {
+			switch {
+			case endpoint == EndpointMerge:
+				return &fault{delay: 100 * time.Millisecond}
+			case endpoint == EndpointRead && to == own[1+tries%2].index:
+				tries++
+			case endpoint == EndpointRead:
+				return &fault{delay: 20 * time.Millisecond}
+			}
+			return nil
+		})
+		for _, n := range own[1:] {
+			go func() { _, _ = w.put(n, PutRequest{Key: "k", Write: value("v")}) }()
+		}
+		synctest.Wait()
+		own[0].enter("k", 1)
+		if _, err := own[0].c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: 2, Sloppy: true}); err != nil {
+			t.Error(err)
 		}
 	})
 }

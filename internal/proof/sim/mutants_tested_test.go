@@ -174,7 +174,7 @@ var tested = proofs{
 		"antientropy/everywhere.go", "	x.s.agreed.note(", "	if PLANTED {\n		x.moment++\n	}\n	x.s.agreed.note(",
 	}, "antientropy TestAWriteDuringAnExchangeIsNotEverywhere"}, {mutant{
 		"reaping-torn-read", "a read merges what replicas held before and after a reaping",
-		"coordinator/get.go", "		if res.torn && (", "		if res.torn && !PLANTED && (",
+		"coordinator/get.go", "		if res.torn && !slices", "		if res.torn && !PLANTED && !slices",
 	}, "coordinator TestAReadDuringAReapingShowsNothingDeleted"}, {mutant{
 		"reaping-late-round", "a copy that was read twice is repaired by the round of the second time",
 		"coordinator/getcore.go", "	c.round = min(c.round, a.round)\n", "	if c.round = min(c.round, a.round); PLANTED {\n		c.round = a.round\n	}\n",
