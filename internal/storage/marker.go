@@ -37,8 +37,10 @@ type marker struct {
 	TablesFrame uint64 `json:"tables_frame,string,omitempty"`
 	// TablesSegment is the segment in which the tables have that position. Numbers of frames may be used again after a loss, those of segments not.
 	TablesSegment uint32 `json:"tables_segment,omitempty"`
-	// UpgradedVersion: the index had this version in format 1, whose records are in no frame.
-	UpgradedVersion uint64 `json:"upgraded_version,string,omitempty"`
+	// LossSegment is the latest segment that a start began after it found a loss. A replay that enters it may not see that loss.
+	LossSegment uint32 `json:"loss_segment,omitempty"`
+	// Upgraded: the index had records in format 1, which are in no frame.
+	Upgraded bool `json:"upgraded,omitempty"`
 	// RoundsLost: a run may have lost reap rounds, and the node has not yet entered those of the other members.
 	RoundsLost bool `json:"rounds_lost,omitempty"`
 	// Checksum is of all other fields. Earlier releases write none.

@@ -178,3 +178,41 @@ func TestCutManifestOfFormat1(t *testing.T) {
 		})
 	}
 }
+
+// The last commit in format 1 was a deletion. After the upgrade badger merges its tables and drops the deletion, and with it the highest version. The
+// process is killed before a table has a position. Nothing is damaged.
+func TestAnUpgradedIndexThatWasCompactedOpens(t *testing.T) {
+	path, o := unpack(t, "datadir-v1.tar.gz"), Options{Partitions: 4}
+	data, log := filepath.Join(path, dataName), slog.New(slog.DiscardHandler)
+	if err := index.RemoveLogs(data); err != nil {
+		t.Fatal(err)
+	}
+	tables := func() int {
+		names, _ := filepath.Glob(filepath.Join(data, "*.sst"))
+		return len(names)
+	}
+	// Runs of the earlier release: each leaves a table. They store a hint, and the last one deletes it.
+	const runs = 8
+	for i := range runs {
+		x, err := index.Open(data, index.Options{Logger: log, Tune: func(s *index.Settings) { s.Compactors = 0 }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		txn, key := x.Begin(), []byte{spaceHint, 1}
+		if i < runs-1 {
+			err = txn.Set(key, []byte("v"))
+		} else {
+			err = txn.Delete(key)
+		}
+		if err := errors.Join(err, txn.Commit(), x.Close(closeLimit)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s, d := openTest(t, path, o)
+	put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "later"}, "v")
+	waitFor(t, "badger merges its tables", func() bool { return tables() < 5 })
+	image := killed(t, s, d)
+	if err := tryOpen(image, o); err != nil {
+		t.Errorf("a whole directory is refused: %v", err)
+	}
+}

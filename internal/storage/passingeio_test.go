@@ -210,3 +210,64 @@ func TestWholeDirectoriesStayUnmarked(t *testing.T) {
 		}
 	}
 }
+
+// As TestAHintThatWasUnreadDoesNotReturn, with the unread frames at the journal's end. A single one fills the skipped number.
+func TestOneUnreadFrameFillsNoHole(t *testing.T) {
+	for _, unread := range []int{1, 2} {
+		t.Run(fmt.Sprint(unread), func(t *testing.T) {
+			o := Options{Partitions: 4}
+			k, target := replica.Key{Partition: 1, Bucket: "b", Key: "deleted"}, ring.NodeID{9}
+			other := replica.Key{Partition: 2, Bucket: "b", Key: "other"}
+			s, d := openTest(t, t.TempDir(), o)
+			for s.journal.at.end.Load() < sectors {
+				put(t, s, other, "v")
+			}
+			closeTest(t, s, d)
+			s, d = openTest(t, d.Path(), o)
+			if _, err := s.PutHint(t.Context(), target, k, peerObject(7, 1, "secret"), 0); err != nil {
+				t.Fatal(err)
+			}
+			for range unread - 1 {
+				put(t, s, other, "v")
+			}
+			path := killed(t, s, d)
+			manifest := filepath.Join(path, dataName, index.Manifest)
+			before, err := os.ReadFile(manifest)
+			if err != nil {
+				t.Fatal(err)
+			}
+			s, d = openTest(t, path, Options{Partitions: 4, segment: func(f segmentFile) segmentFile { return badSector{f, sectors} }})
+			for p := range 4 { // healed
+				m, since := s.Marks(p)
+				if err := s.ClearMark(t.Context(), p, m, since); err != nil || m == 0 {
+					t.Fatal(m, err)
+				}
+			}
+			s.inTables.Store(0)
+			s.journal.collector.restFor = 0
+			tomb := replica.Statement{Key: k}
+			if said, err := s.Confirm(t.Context(), 1, false, []replica.Statement{tomb}); err != nil || !said[0] {
+				t.Fatal("not confirmed", err)
+			}
+			if said := enter(t, s, 1, 5, false, tomb); !said[0] {
+				t.Fatal("not confirmed when the round is entered")
+			}
+			closeTest(t, s, d)
+			if err := os.WriteFile(manifest, before, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if err := tryOpen(path, o); errors.Is(err, ErrDamaged) {
+				return
+			}
+			s, _ = openTest(t, path, o)
+			hints, _, _, err := s.Hints(target, HintCursor{}, 0, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			m, _ := s.Marks(1)
+			for _, h := range hints {
+				t.Errorf("it opens with marks %v, and hands out %q of the reaped key in round %d", m, h.Object.Siblings[0].Value, h.Round)
+			}
+		})
+	}
+}

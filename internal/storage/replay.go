@@ -65,7 +65,7 @@ func (s *Store) replayJournal() (lost bool, err error) {
 	}
 	m := s.dir.marked()
 	least := position{segment: m.TablesSegment, next: m.TablesFrame}
-	r := replay{j: j, to: s.index.Bulk(), from: from, ahead: s.index.Version() > version, least: least, suspect: s.dir.suspect}
+	r := replay{j: j, to: s.index.Bulk(), from: from, ahead: s.index.Version() > version, least: least, loss: m.LossSegment, suspect: s.dir.suspect}
 	if err := r.run(); err != nil {
 		return false, errors.Join(err, j.close())
 	}
@@ -81,6 +81,11 @@ func (s *Store) replayJournal() (lost bool, err error) {
 	j.collector.needed, j.collector.checkpoint, j.collector.told = from.segment, from.segment, position{from.segment, from.offset, max(from.next, 1)}
 	if !r.mayGoOn() || j.goOn(r.last) != nil {
 		if err := j.begin(next); err != nil {
+			return false, errors.Join(err, j.close())
+		}
+	}
+	if r.lost {
+		if err := s.dir.mark(func(m *marker) { m.LossSegment = j.at.id }); err != nil {
 			return false, errors.Join(err, j.close())
 		}
 	}
@@ -107,6 +112,7 @@ type replay struct {
 	headless bool     // last has no header
 	ahead    bool     // the index's tables may refer to frames behind from, in the same segment
 	least    position // the index's tables had all frames before it; zero: no journal is known to have been there
+	loss     uint32   // see marker.LossSegment
 	latest   extent   // the frame that was told last
 	// suspect notes durably that frames are lost.
 	suspect func() error
@@ -189,7 +195,7 @@ func (r *replay) segment(g *segment) error {
 	if err != nil {
 		return err
 	}
-	lost := !headless && first != r.next
+	lost := !headless && first != r.next || g.id == r.loss
 	if headless {
 		f.next, f.gap = r.next, true // segments before it may be lost
 	}

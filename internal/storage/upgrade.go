@@ -115,16 +115,19 @@ func (s *Store) upgrade() error {
 }
 
 // checkUpgraded is for an index without a position in the journal: a new one, one of format 1, or one that has gone back. Records of format 1 are in no
-// frame, so their version is noted, and an index that lacks them is refused.
+// frame, so it is noted that there are some, and an index without any is refused.
 func (s *Store) checkUpgraded() error {
-	m, version := s.dir.marked(), s.index.Version()
-	switch {
-	case m.TablesFrame > 1 || version < m.UpgradedVersion:
+	txn := s.index.Snapshot()
+	defer txn.Discard()
+	it := txn.Iterate(nil, nil)
+	defer it.Close()
+	switch m := s.dir.marked(); {
+	case m.TablesFrame > 1 || m.Upgraded && !it.Valid():
 		return errors.New("the index has gone back to before its first frame")
-	case version == m.UpgradedVersion:
+	case m.Upgraded || !it.Valid():
 		return nil
 	}
-	return s.dir.mark(func(m *marker) { m.UpgradedVersion = version })
+	return s.dir.mark(func(m *marker) { m.Upgraded = true })
 }
 
 // checkJournal refuses a directory whose journal is lost.
