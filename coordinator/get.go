@@ -33,7 +33,7 @@ func (c *Coordinator) Get(ctx context.Context, req GetRequest) (GetResult, error
 // get is Get for this package. When too few replicas answer because they are at newer epochs, it reads by these. When the key was reaped
 // meanwhile, it reads again: then nothing is left of before. If that may have happened in the last try, the read fails.
 func (c *Coordinator) get(ctx context.Context, req GetRequest) (GetResult, error) {
-	var before []vclock.Object // of the tries that were torn
+	var before []GetResult // of the tries that were torn
 	for try := 1; ; try++ {
 		e, err := c.epochs()
 		if err != nil {
@@ -42,8 +42,10 @@ func (c *Coordinator) get(ctx context.Context, req GetRequest) (GetResult, error
 		res, err := c.read(ctx, e, req)
 		// Either an earlier try has met what replaced a value, and this one knows that, too. Or the key was reaped by then, and
 		// this try has met nothing of before.
-		if res.torn && !slices.ContainsFunc(before, func(b vclock.Object) bool { return knowsAll(res.Object, b) }) {
-			if before = append(before, res.Object); try < epochTries {
+		// A degraded try may have met neither, so it speaks only for an answer that is degraded, too.
+		vouches := func(b GetResult) bool { return (res.Degraded || !b.Degraded) && knowsAll(res.Object, b.Object) }
+		if res.torn && !slices.ContainsFunc(before, vouches) {
+			if before = append(before, res); try < epochTries {
 				continue
 			}
 			return GetResult{}, &QuorumError{

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -273,6 +274,126 @@ func TestWritesUnderWayFailNoTornRead(t *testing.T) {
 		own[0].enter("k", 1)
 		if _, err := own[0].c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: 2, Sloppy: true}); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// readWhileReaped reads k through the first of own. Calls of the first try take 100 ms, in which back returns. Those of the second take over a second,
+// in which all primaries get what back holds, and the key is reaped.
+func readWhileReaped(t *testing.T, w *world, own []*testNode, back *testNode, req GetRequest) (GetResult, error) {
+	k, until := own[0].key("k"), time.Now().Add(1900*time.Millisecond)
+	second := time.Now().Add(150 * time.Millisecond) // the first try has two round trips
+	w.setFault(func(_, _ int, endpoint string) *fault {
+		switch {
+		case endpoint != EndpointRead:
+			return nil
+		case time.Now().Before(second):
+			return &fault{delay: 100 * time.Millisecond}
+		}
+		return &fault{delay: max(0, time.Until(until))}
+	})
+	time.AfterFunc(50*time.Millisecond, func() { w.setDown(back, false) })
+	time.AfterFunc(500*time.Millisecond, func() {
+		for _, n := range w.nodes {
+			n.enter("k", 1)
+		}
+		got, _ := back.Get(k)
+		for _, n := range own {
+			if _, err := n.Merge(context.Background(), k, got.Object, replica.MergeOptions{Round: 1, Heal: true}); err != nil {
+				t.Error(err)
+			}
+			if now, _ := n.Get(k); now.Digest != got.Digest || len(values(now.Object)) > 0 {
+				t.Error("the key cannot be reaped: the test shows nothing")
+			}
+		}
+	})
+	time.AfterFunc(1500*time.Millisecond, func() {
+		for _, n := range w.nodes {
+			n.mu.Lock()
+			n.rounds[k.Partition] = 2
+			delete(n.records, k)
+			n.mu.Unlock()
+		}
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	defer time.Sleep(time.Minute)
+	return own[0].c.Get(ctx, req)
+}
+
+// v is on A and B. A session deletes it with w=1 on B, which is then cut off. C is a round ahead, for another key. The first try of the session's read
+// hears A and C: it is torn, and degraded, since it has not met the delete. B is back. The second try reads v at A, and nothing at B and C, which
+// have reaped the key meanwhile. It knows all that the first one knew. Without the round of C, the first try is the answer, and degraded.
+func TestADegradedTryDoesNotExcuseATornReadOfASession(t *testing.T) {
+	for _, ahead := range []bool{true, false} {
+		t.Run(fmt.Sprint("ahead=", ahead), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, 3)
+				defer w.close()
+				own, _ := w.primaries("k")
+				a, b, c := own[0], own[1], own[2]
+				w.setFault(func(_, to int, _ string) *fault { return &fault{notSent: to == c.index} })
+				first, err := w.put(a, PutRequest{Key: "k", Write: value("v"), W: 2})
+				if err != nil {
+					t.Fatal(err)
+				}
+				synctest.Wait()
+				w.setFault(func(from, _ int, _ string) *fault { return &fault{notSent: from == b.index} })
+				del, err := w.put(b, PutRequest{Key: "k", Write: vclock.Write{Deleted: true, Context: first.Object.Answer(0, false).Context}, HasContext: true, W: 1})
+				if err != nil {
+					t.Fatal(err)
+				}
+				synctest.Wait()
+				w.setFault(nil)
+				time.Sleep(time.Minute)
+				var s session.Session
+				s = s.With(s.After(session.Answer{Key: keyOf("k"), Object: del.Object, Late: del.Late, Read: true}))
+				if len(s.Names) != 1 {
+					t.Fatal("no name: the test shows nothing")
+				}
+				w.setDown(b, true)
+				if ahead {
+					c.enter("k", 1)
+				}
+				got, err := readWhileReaped(t, w, own, b, GetRequest{Bucket: "b", Key: "k", R: 1, Sloppy: true, Seen: s.Of(keyOf("k")), Hears: session.One})
+				t.Log(values(got.Object), got.Acks, got.Degraded, err)
+				if err == nil && !got.Degraded && len(values(got.Object)) > 0 {
+					t.Errorf("the session is shown %q, which it has deleted; %d heard, not degraded", values(got.Object), got.Acks)
+				}
+			})
+		})
+	}
+}
+
+// A missed the delete of v, which B and C acknowledged. B's copy is damaged, and B is a round ahead. C is down. The first try is torn and degraded.
+// C is back. The second try reads v at A, and nothing at another primary, which has reaped the key meanwhile. No hint has a part in it.
+func TestADegradedTryDoesNotExcuseATornQuorumRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 4)
+		defer w.close()
+		own, _ := w.primaries("k")
+		a, b, c := own[0], own[1], own[2]
+		first, err := w.put(a, PutRequest{Key: "k", Write: value("v"), W: 3})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.setFault(func(_, to int, _ string) *fault { return &fault{notSent: to == a.index} })
+		if _, err := w.put(b, PutRequest{Key: "k", Write: vclock.Write{Deleted: true, Context: first.Object.Answer(0, false).Context}, HasContext: true, W: 2}); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		w.setFault(nil)
+		time.Sleep(time.Minute)
+		b.mu.Lock()
+		delete(b.records, b.key("k"))
+		b.incomplete[b.key("k")] = true
+		b.mu.Unlock()
+		b.enter("k", 1)
+		w.setDown(c, true)
+		got, err := readWhileReaped(t, w, own, c, GetRequest{Bucket: "b", Key: "k", R: 2, Sloppy: true})
+		t.Log(values(got.Object), got.Acks, got.Degraded, err)
+		if err == nil && !got.Degraded && len(values(got.Object)) > 0 {
+			t.Errorf("r=2 shows %q, deleted with w=2 a minute ago; %d primaries heard, not degraded", values(got.Object), got.primaries)
 		}
 	})
 }
