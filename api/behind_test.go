@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -113,5 +114,41 @@ func TestASessionIsNotShownWhatItReplacedAfterARetry(t *testing.T) {
 	}
 	if got := r.read(c); slices.Contains(got, "old") {
 		t.Errorf("c answers alone (hears %v), with %q", get.Hears, got)
+	}
+}
+
+// a and c hold "old". A session replaces it through a with replace=true, w=1 and r=1; the answer is lost. Somebody writes "other". The retry's first read
+// finds b empty, then a's copy arrives, and the coordinator finds the attempt. The answer's context must not cover v1 without "old": the session
+// writes v2 through c, which would then answer its reads alone.
+func TestASessionIsNotShownWhatItReplacedWhenOnlyTheCoordinatorFindsTheRetry(t *testing.T) {
+	const a, b, c = 0, 1, 2
+	r := &trio{world: newWorld(t, Options{})}
+	var text, token string
+	replace := func() {
+		h := r.want(204, "PUT", "/kv/b/k?replace=true&w=1&r=1", "v1", "Dunlin-Session", "new", headerIdempotency, "v1").Header()
+		text, token = h.Get("Dunlin-Session"), h.Get(headerContext)
+	}
+	r.at(a, []int{c}, func() { r.put("/kv/b/k", "old") })
+	r.at(a, nil, replace)
+	r.at(a, nil, func() { r.put("/kv/b/k?w=1", "other") })
+	calls := 0
+	r.kv.block = func(context.Context) {
+		if calls++; calls == 2 { // after the first read
+			r.kv.records[[2]string{"b", "k"}] = r.copies[b].Absorb(r.copies[a].Object)
+		}
+	}
+	r.at(b, nil, replace)
+	r.at(c, nil, func() {
+		text = r.want(204, "PUT", "/kv/b/k?w=1", "v2", "Dunlin-Session", text, headerContext, token).Header().Get("Dunlin-Session")
+	})
+	r.at(c, nil, func() { r.do("GET", "/kv/b/k?r=1", "", "Dunlin-Session", text) })
+	get := r.kv.gets[len(r.kv.gets)-1]
+	for _, n := range get.Seen {
+		if !n.KnownTo(r.copies[c].Context) {
+			return // the coordinator asks the others
+		}
+	}
+	if got := r.read(c); slices.Contains(got, "old") {
+		t.Errorf("c answers alone (hears %v, %d names), with %q", get.Hears, len(get.Seen), got)
 	}
 }

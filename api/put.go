@@ -199,6 +199,7 @@ func (a *api) write(ctx context.Context, wr write) (written, *problem) {
 	id := wr.id()
 	a.writeAbove(ctx, &wr, id)
 	seen := wr.context // by the client itself
+	read := wr.readsContext()
 	var res coordinator.PutResult
 	for try := 1; ; try++ {
 		if p := a.readFirst(ctx, &wr, id); p != nil {
@@ -219,7 +220,7 @@ func (a *api) write(ctx context.Context, wr write) (written, *problem) {
 	}
 	exact := !wr.deleted || !wr.context.IsZero() // the coordinator reads for a delete without a context
 	if res.Repeated {
-		exact = exact && wr.found == nil && wr.context.Vector.Equal(seen.Vector)
+		exact = !read     // nobody knows what the first attempt has read
 		wr.context = seen // nothing that was read for the client has been replaced
 	}
 	// If a delete finds nothing to delete, the coordinator calls it repeated, too.
@@ -285,6 +286,11 @@ func (wr write) ofThisAttempt(p *problem) *problem {
 		p.Detail += "; nothing was stored by this attempt, which says nothing about an earlier one with the same Idempotency-Key"
 	}
 	return p
+}
+
+// readsContext reports whether a node may read a context for the write, in place of the client's or beside it.
+func (wr *write) readsContext() bool {
+	return wr.replace && !wr.deleted || !wr.hasContext && (wr.deleted || wr.conditions.match.given())
 }
 
 // readFirst reads R replicas before a write that has conditions or replaces what is there.

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/replica"
@@ -67,7 +68,24 @@ func (s *putShell) repeat(ctx context.Context, got GetResult) (PutResult, error)
 }
 
 // confirm does a write with PutRequest.Found. Any node can, since nothing is minted.
+// It may have no copy to send in place of what a later reap round refuses, so it reads again then.
 func (c *Coordinator) confirm(ctx context.Context, req PutRequest) (PutResult, error) {
+	for try := 1; ; try++ {
+		res, err := c.confirmOnce(ctx, req)
+		q, ok := errors.AsType[*QuorumError](err)
+		if !ok || try == staleTries || !slices.ContainsFunc(q.Replicas, func(r ReplicaOutcome) bool { return r.Outcome == wordStale }) {
+			return res, err
+		}
+		w := &req.Write
+		got, readErr := c.get(ctx, GetRequest{Bucket: req.Bucket, Key: req.Key, R: req.R, Sloppy: req.Sloppy, LastWriteWins: w.LastWriteWins})
+		if known, _ := w.AppliedTo(got.Object, c.now().Add(-vclock.RetryWindow).UnixMilli()); readErr != nil || !known {
+			return res, err
+		}
+		req.Found = &got
+	}
+}
+
+func (c *Coordinator) confirmOnce(ctx context.Context, req PutRequest) (PutResult, error) {
 	op, err := c.begin()
 	if err != nil {
 		return PutResult{}, err
