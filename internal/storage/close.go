@@ -54,6 +54,11 @@ func (s *Store) Close() error {
 	if err := s.dir.syncData(); err != nil {
 		return unusable(s.dir.path, err)
 	}
+	if m := s.dir.marked(); m.Upgraded && m.TablesFrame <= 1 { // from now on, the loss of any table of format 1 shows
+		if err := s.dir.tablesHave(position{segment: s.journal.at.id, next: s.journal.next}); err != nil && !errors.Is(err, ErrFull) {
+			return err
+		}
+	}
 	return s.dir.stopped()
 }
 

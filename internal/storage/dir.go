@@ -274,6 +274,16 @@ func (d *Dir) tablesHave(p position) error {
 	return err
 }
 
+// lostBefore notes durably that a segment was begun after a loss. The index's tables have reached another one.
+func (d *Dir) lostBefore(segment, tables uint32) error {
+	return d.mark(func(m *marker) {
+		if m.LossSegment <= max(m.TablesSegment, tables) {
+			m.PassedLossSegment = m.LossSegment
+		}
+		m.LossSegment = segment
+	})
+}
+
 func isNoRoom(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

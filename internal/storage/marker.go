@@ -39,6 +39,8 @@ type marker struct {
 	TablesSegment uint32 `json:"tables_segment,omitempty"`
 	// LossSegment is the latest segment that a start began after it found a loss. A replay that enters it may not see that loss.
 	LossSegment uint32 `json:"loss_segment,omitempty"`
+	// PassedLossSegment is the latest earlier LossSegment that the tables had reached when a later loss took its place.
+	PassedLossSegment uint32 `json:"passed_loss_segment,omitempty"`
 	// Upgraded: the index had records in format 1, which are in no frame.
 	Upgraded bool `json:"upgraded,omitempty"`
 	// RoundsLost: a run may have lost reap rounds, and the node has not yet entered those of the other members.

@@ -216,3 +216,40 @@ func TestAnUpgradedIndexThatWasCompactedOpens(t *testing.T) {
 		t.Errorf("a whole directory is refused: %v", err)
 	}
 }
+
+// A directory of format 1 has two tables. It is upgraded, written to and closed, so its tables have a position. Then the manifest loses all but the first table.
+func TestAnUpgradedIndexWithAPositionDoesNotGoBack(t *testing.T) {
+	path, o := unpack(t, "datadir-v1.tar.gz"), Options{Partitions: 4}
+	data, log := filepath.Join(path, dataName), slog.New(slog.DiscardHandler)
+	if err := index.WriteLogs(data, log); err != nil {
+		t.Fatal(err)
+	}
+	manifest := filepath.Join(data, index.Manifest)
+	info, err := os.Stat(manifest)
+	if err != nil {
+		t.Fatal(err)
+	}
+	x, err := index.Open(data, index.Options{Logger: log}) // a second run of the earlier release
+	if err != nil {
+		t.Fatal(err)
+	}
+	late := x.Bulk()
+	if err := errors.Join(late.Set(metaKey("late"), seal(metaMagic, "late", []byte("x"))), late.Commit(), x.Close(closeLimit)); err != nil {
+		t.Fatal(err)
+	}
+	s, d := openTest(t, path, o)
+	put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "later"}, "v")
+	closeTest(t, s, d)
+	if err := os.Truncate(manifest, info.Size()); err != nil {
+		t.Fatal(err)
+	}
+	if err := tryOpen(path, o); errors.Is(err, ErrDamaged) {
+		return
+	}
+	s, _ = openTest(t, path, o)
+	if all, err := s.ListMeta("late"); len(all) != 1 {
+		if m, _ := s.Marks(1); m == 0 {
+			t.Errorf("a record of format 1 is gone, without a mark: %q, %v", all, err)
+		}
+	}
+}

@@ -271,3 +271,90 @@ func TestOneUnreadFrameFillsNoHole(t *testing.T) {
 		})
 	}
 }
+
+// As TestOneUnreadFrameFillsNoHole. A second loss takes the place of the first one in dunlin.json before the manifest goes back.
+func TestASecondLossHidesNoFirstOne(t *testing.T) {
+	for _, second := range []bool{false, true} {
+		t.Run(fmt.Sprint("second loss ", second), func(t *testing.T) {
+			o := Options{Partitions: 4}
+			k, target := replica.Key{Partition: 1, Bucket: "b", Key: "deleted"}, ring.NodeID{9}
+			other := replica.Key{Partition: 2, Bucket: "b", Key: "other"}
+			s, d := openTest(t, t.TempDir(), o)
+			for s.journal.at.end.Load() < sectors {
+				put(t, s, other, "v")
+			}
+			closeTest(t, s, d)
+			s, d = openTest(t, d.Path(), o)
+			if _, err := s.PutHint(t.Context(), target, k, peerObject(7, 1, "secret"), 0); err != nil {
+				t.Fatal(err)
+			}
+			path := killed(t, s, d)
+			before, err := os.ReadFile(filepath.Join(path, dataName, index.Manifest))
+			if err != nil {
+				t.Fatal(err)
+			}
+			s, d = openTest(t, path, Options{Partitions: 4, segment: func(f segmentFile) segmentFile { return badSector{f, sectors} }})
+			for p := range 4 { // healed
+				m, since := s.Marks(p)
+				if err := s.ClearMark(t.Context(), p, m, since); err != nil || m == 0 {
+					t.Fatal(m, err)
+				}
+			}
+			s.inTables.Store(0)
+			s.journal.collector.restFor = 0
+			tomb := replica.Statement{Key: k}
+			if said, err := s.Confirm(t.Context(), 1, false, []replica.Statement{tomb}); err != nil || !said[0] {
+				t.Fatal("not confirmed", err)
+			}
+			if said := enter(t, s, 1, 5, false, tomb); !said[0] {
+				t.Fatal("not confirmed when the round is entered")
+			}
+			name, last := segmentName(s.journal.at.id), s.journal.at.end.Load()
+			put(t, s, other, "last")
+			path = killed(t, s, d)
+			if second {
+				flipBit(t, filepath.Join(path, journalName, name), last+frameHeader+20)
+			}
+			s, d = openTest(t, path, o)
+			if s.MayHaveLost() != second {
+				t.Fatal("lost:", s.MayHaveLost())
+			}
+			closeTest(t, s, d)
+			if err := os.WriteFile(filepath.Join(path, dataName, index.Manifest), before, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if err := tryOpen(path, o); errors.Is(err, ErrDamaged) {
+				return
+			}
+			s, _ = openTest(t, path, o)
+			hints, _, _, err := s.Hints(target, HintCursor{}, 0, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			m, _ := s.Marks(1)
+			for _, h := range hints {
+				t.Errorf("it opens with marks %v, and hands out %q of the reaped key in round %d", m, h.Object.Siblings[0].Value, h.Round)
+			}
+		})
+	}
+}
+
+// After a loss, the directory is whole. Starts mark and refuse nothing, whatever the order of kills and stops.
+func TestStartsAfterALossStayUnmarked(t *testing.T) {
+	for _, stops := range []string{"kkck", "ckk"} {
+		k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
+		path, segment, begin := oldThenNew(t, k, "new")
+		flipBit(t, segment, begin+frameHeader+20)
+		for i, stop := range stops {
+			s, d := openTest(t, path, Options{Partitions: 4})
+			if s.MayHaveLost() != (i == 0) {
+				t.Errorf("%s, start %d: lost %t", stops, i, s.MayHaveLost())
+			}
+			if stop == 'k' {
+				path = killed(t, s, d)
+			} else {
+				closeTest(t, s, d)
+			}
+		}
+	}
+}

@@ -65,7 +65,10 @@ func (s *Store) replayJournal() (lost bool, err error) {
 	}
 	m := s.dir.marked()
 	least := position{segment: m.TablesSegment, next: m.TablesFrame}
-	r := replay{j: j, to: s.index.Bulk(), from: from, ahead: s.index.Version() > version, least: least, loss: m.LossSegment, suspect: s.dir.suspect}
+	r := replay{
+		j: j, to: s.index.Bulk(), from: from, ahead: s.index.Version() > version,
+		least: least, loss: m.LossSegment, passed: m.PassedLossSegment, suspect: s.dir.suspect,
+	}
 	if err := r.run(); err != nil {
 		return false, errors.Join(err, j.close())
 	}
@@ -85,7 +88,7 @@ func (s *Store) replayJournal() (lost bool, err error) {
 		}
 	}
 	if r.lost {
-		if err := s.dir.mark(func(m *marker) { m.LossSegment = j.at.id }); err != nil {
+		if err := s.dir.lostBefore(j.at.id, from.segment); err != nil {
 			return false, errors.Join(err, j.close())
 		}
 	}
@@ -113,6 +116,7 @@ type replay struct {
 	ahead    bool     // the index's tables may refer to frames behind from, in the same segment
 	least    position // the index's tables had all frames before it; zero: no journal is known to have been there
 	loss     uint32   // see marker.LossSegment
+	passed   uint32   // see marker.PassedLossSegment
 	latest   extent   // the frame that was told last
 	// suspect notes durably that frames are lost.
 	suspect func() error
@@ -195,7 +199,7 @@ func (r *replay) segment(g *segment) error {
 	if err != nil {
 		return err
 	}
-	lost := !headless && first != r.next || g.id == r.loss
+	lost := !headless && first != r.next || g.id == r.loss || g.id == r.passed
 	if headless {
 		f.next, f.gap = r.next, true // segments before it may be lost
 	}
