@@ -312,7 +312,7 @@ func (a *api) readFirst(ctx context.Context, wr *write, id vclock.WriteID) *prob
 	if wr.session != nil && res.Degraded {
 		return newProblem(http.StatusServiceUnavailable, "quorum-unavailable", "too few replicas answer to tell whether they hold all that this session has seen; nothing was stored or deleted")
 	}
-	if blind && res.Object.IsZero() {
+	if blind && !c.given() && res.Object.IsZero() {
 		return nil
 	}
 	write := vclock.Write{ID: id, LastWriteWins: wr.props.LastWriteWins}
