@@ -42,8 +42,10 @@ func (c *Coordinator) get(ctx context.Context, req GetRequest) (GetResult, error
 		res, err := c.read(ctx, e, req)
 		// Either an earlier try has met what replaced a value, and this one knows that, too. Or the key was reaped by then, and
 		// this try has met nothing of before.
-		// A degraded try may have met neither, so it speaks only for an answer that is degraded, too.
-		vouches := func(b GetResult) bool { return (res.Degraded || !b.Degraded) && knowsAll(res.Object, b.Object) }
+		// A try that is degraded, or needed hints, may have met neither, so it speaks only for an answer that is no better.
+		vouches := func(b GetResult) bool {
+			return (res.Degraded || !b.Degraded && b.primaries >= min(res.primaries, count(req.R, b.N))) && knowsAll(res.Object, b.Object)
+		}
 		if res.torn && !slices.ContainsFunc(before, vouches) {
 			if before = append(before, res); try < epochTries {
 				continue
