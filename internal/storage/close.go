@@ -55,7 +55,7 @@ func (s *Store) Close() error {
 		return unusable(s.dir.path, err)
 	}
 	if m := s.dir.marked(); m.Upgraded && m.TablesFrame <= 1 { // from now on, the loss of any table of format 1 shows
-		if err := s.dir.tablesHave(position{segment: s.journal.at.id, next: s.journal.next}); err != nil && !errors.Is(err, ErrFull) {
+		if err := s.dir.tablesHave(s.journal.told); err != nil && !errors.Is(err, ErrFull) {
 			return err
 		}
 	}
@@ -71,7 +71,8 @@ func (s *Store) tellEnd() error {
 	}
 	txn := s.index.Begin()
 	defer txn.Discard()
-	if err := txn.Set(positionKey, encodePosition(position{j.at.id, j.at.end.Load(), j.next})); err != nil {
+	j.told = position{j.at.id, j.at.end.Load(), j.next}
+	if err := txn.Set(positionKey, encodePosition(j.told)); err != nil {
 		return err
 	}
 	return txn.Commit()

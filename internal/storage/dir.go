@@ -264,7 +264,7 @@ func (d *Dir) opened(durability Durability, tables position, lost bool) error {
 
 // tablesHave notes durably that the index's tables have all frames before a position. Without room for that it fails with ErrFull.
 func (d *Dir) tablesHave(p position) error {
-	if p.next <= d.marked().TablesFrame {
+	if m := d.marked(); p.next < m.TablesFrame || p.next == m.TablesFrame && p.segment <= m.TablesSegment {
 		return nil
 	}
 	err := d.mark(func(m *marker) { m.TablesFrame, m.TablesSegment = p.next, p.segment })
@@ -274,7 +274,7 @@ func (d *Dir) tablesHave(p position) error {
 	return err
 }
 
-// lostBefore notes durably that a segment was begun after a loss. The index's tables have reached another one.
+// lostBefore notes durably which segment is to follow a loss. The index's tables have reached another one.
 func (d *Dir) lostBefore(segment, tables uint32) error {
 	return d.mark(func(m *marker) {
 		if m.LossSegment <= max(m.TablesSegment, tables) {

@@ -37,7 +37,7 @@ type marker struct {
 	TablesFrame uint64 `json:"tables_frame,string,omitempty"`
 	// TablesSegment is the segment in which the tables have that position. Numbers of frames may be used again after a loss, those of segments not.
 	TablesSegment uint32 `json:"tables_segment,omitempty"`
-	// LossSegment is the latest segment that a start began after it found a loss. A replay that enters it may not see that loss.
+	// LossSegment is the latest segment that a start was to begin after it found a loss. A replay that enters it may not see that loss.
 	LossSegment uint32 `json:"loss_segment,omitempty"`
 	// PassedLossSegment is the latest earlier LossSegment that the tables had reached when a later loss took its place.
 	PassedLossSegment uint32 `json:"passed_loss_segment,omitempty"`

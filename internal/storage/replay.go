@@ -65,16 +65,22 @@ func (s *Store) replayJournal() (lost bool, err error) {
 	}
 	m := s.dir.marked()
 	least := position{segment: m.TablesSegment, next: m.TablesFrame}
-	r := replay{
-		j: j, to: s.index.Bulk(), from: from, ahead: s.index.Version() > version,
-		least: least, loss: m.LossSegment, passed: m.PassedLossSegment, suspect: s.dir.suspect,
-	}
-	if err := r.run(); err != nil {
-		return false, errors.Join(err, j.close())
-	}
 	next := from.segment + 1
 	if ids := j.ids(); len(ids) > 0 {
 		next = max(next, ids[len(ids)-1]+1)
+	}
+	suspect := func() error {
+		if err := s.dir.suspect(); err != nil {
+			return err
+		}
+		return s.dir.lostBefore(next, from.segment)
+	}
+	r := replay{
+		j: j, to: s.index.Bulk(), from: from, ahead: s.index.Version() > version,
+		least: least, loss: m.LossSegment, passed: m.PassedLossSegment, suspect: suspect,
+	}
+	if err := r.run(); err != nil {
+		return false, errors.Join(err, j.close())
 	}
 	j.next, j.told = r.next, from
 	j.synced.Store(r.next - 1) // all that was found was synced before
@@ -84,11 +90,6 @@ func (s *Store) replayJournal() (lost bool, err error) {
 	j.collector.needed, j.collector.checkpoint, j.collector.told = from.segment, from.segment, position{from.segment, from.offset, max(from.next, 1)}
 	if !r.mayGoOn() || j.goOn(r.last) != nil {
 		if err := j.begin(next); err != nil {
-			return false, errors.Join(err, j.close())
-		}
-	}
-	if r.lost {
-		if err := s.dir.lostBefore(j.at.id, from.segment); err != nil {
 			return false, errors.Join(err, j.close())
 		}
 	}
@@ -148,6 +149,11 @@ func (r *replay) run() error {
 	if err := r.end(); err != nil {
 		return err
 	}
+	if ids := r.j.ids(); len(ids) > 0 && r.loss > ids[len(ids)-1] { // the start that found a loss did not get to begin its segment
+		if err := r.miss(); err != nil {
+			return err
+		}
+	}
 	return r.to.Commit()
 }
 
@@ -199,7 +205,8 @@ func (r *replay) segment(g *segment) error {
 	if err != nil {
 		return err
 	}
-	lost := !headless && first != r.next || g.id == r.loss || g.id == r.passed
+	enters := func(id uint32) bool { return id == g.id || r.last != nil && r.last.id < id && id < g.id } // it may have been collected
+	lost := !headless && first != r.next || enters(r.loss) || enters(r.passed)
 	if headless {
 		f.next, f.gap = r.next, true // segments before it may be lost
 	}

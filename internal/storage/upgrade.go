@@ -122,7 +122,7 @@ func (s *Store) checkUpgraded() error {
 	it := txn.Iterate(nil, nil)
 	defer it.Close()
 	switch m := s.dir.marked(); {
-	case m.TablesFrame > 1 || m.Upgraded && !it.Valid():
+	case m.TablesFrame > 1 || m.TablesSegment > 0 || m.Upgraded && !it.Valid():
 		return errors.New("the index has gone back to before its first frame")
 	case m.Upgraded || !it.Valid():
 		return nil
