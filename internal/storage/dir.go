@@ -277,7 +277,8 @@ func (d *Dir) tablesHave(p position) error {
 // lostBefore notes durably which segment is to follow a loss. The index's tables have reached another one.
 func (d *Dir) lostBefore(segment, tables uint32) error {
 	return d.mark(func(m *marker) {
-		if m.LossSegment <= max(m.TablesSegment, tables) {
+		m.TablesSegment = max(m.TablesSegment, tables)
+		if m.LossSegment <= m.TablesSegment {
 			m.PassedLossSegment = m.LossSegment
 		}
 		m.LossSegment = segment

@@ -195,3 +195,59 @@ func TestAnUpgradedDirectoryNeedsNoEmptySegment(t *testing.T) {
 		t.Errorf("a whole directory is refused: %v", err)
 	}
 }
+
+// failToBegin has a start fail where it begins a segment.
+func failToBegin(t *testing.T, path string, id uint32) {
+	t.Helper()
+	obstacle := filepath.Join(path, journalName, segmentName(id))
+	o := Options{Partitions: 4, segment: func(f segmentFile) segmentFile {
+		must(t, os.MkdirAll(obstacle, 0o700))
+		return f
+	}}
+	if tryOpen(path, o) == nil {
+		t.Fatal("it opens")
+	}
+	must(t, os.Remove(obstacle))
+}
+
+// damageLast commits a frame, kills the store and damages that frame. It returns the image, and the segment that is to follow.
+func damageLast(t *testing.T, s *Store, d *Dir) (string, uint32) {
+	t.Helper()
+	id, last := s.journal.at.id, s.journal.at.end.Load()
+	put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "other"}, "last")
+	path := killed(t, s, d)
+	flipBit(t, filepath.Join(path, journalName, segmentName(id)), last+frameHeader+20)
+	return path, id + 1
+}
+
+// As TestASecondLossHidesNoFirstOne. The start that finds a third loss fails.
+func TestAFailedThirdStartHidesNoFirstLoss(t *testing.T) {
+	for _, fails := range []bool{false, true} {
+		t.Run(fmt.Sprint("fails ", fails), func(t *testing.T) {
+			o := Options{Partitions: 4}
+			k, target := replica.Key{Partition: 1, Bucket: "b", Key: "deleted"}, ring.NodeID{9}
+			s, d := openTest(t, t.TempDir(), o)
+			for s.journal.at.end.Load() < sectors {
+				put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "other"}, "v")
+			}
+			closeTest(t, s, d)
+			s, d = openTest(t, d.Path(), o)
+			_, err := s.PutHint(t.Context(), target, k, peerObject(7, 1, "secret"), 0)
+			must(t, err)
+			path := killed(t, s, d)
+			before, err := os.ReadFile(filepath.Join(path, dataName, index.Manifest))
+			must(t, err)
+			s, d = openTest(t, path, Options{Partitions: 4, segment: func(f segmentFile) segmentFile { return badSector{f, sectors} }})
+			healAndReap(t, s, k)
+			path, _ = damageLast(t, s, d)
+			s, d = openTest(t, path, o)
+			path, next := damageLast(t, s, d)
+			if fails {
+				failToBegin(t, path, next)
+			} else {
+				must(t, tryOpen(path, o))
+			}
+			wantRefusedOrNoHint(t, path, before, target)
+		})
+	}
+}
