@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 // retryAsAPI does what the api does for a write that reads first.
@@ -86,6 +89,50 @@ func TestAFoundRetryAmongFailures(t *testing.T) {
 					if failure == "reaped" && len(n.values("k")) > 0 {
 						t.Error("x is back")
 					}
+				}
+			})
+		})
+	}
+}
+
+// An lww bucket, strict quorums, equal clocks. Attempt 1 of x reaches A alone, and so does a DELETE that replaces it. Attempt 2 reads B and C, and
+// reaches C alone. Attempt 3 finds the request on A, and is acknowledged. Then a DELETE without context is acknowledged by A and B. C returns.
+// Its copy is older than that DELETE, and must lose, with or without an Idempotency-Key on the DELETE.
+func TestACutOffAttemptLosesToALaterDeleteUnderLWW(t *testing.T) {
+	for name, id := range map[string]vclock.WriteID{"plain": {Key: [16]byte{3}}, "keyed": {Key: [16]byte{3}, Client: true}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, 4)
+				defer w.close()
+				own, _ := w.primaries("k")
+				b := own[1]
+				x := value("x")
+				x.ID, x.LastWriteWins = vclock.WriteID{Key: [16]byte{1}, Body: [16]byte{1}, Client: true}, true
+				// via does a write while one node is out of reach. Unless it is to be acknowledged, only its reads get through.
+				via := func(at, without int, acked bool, write vclock.Write) {
+					t.Helper()
+					w.setFault(func(_, to int, endpoint string) *fault {
+						return &fault{notSent: to == own[without].index || !acked && endpoint != EndpointRead}
+					})
+					if _, err := w.put(own[at], PutRequest{Key: "k", Write: write, W: 2, R: 2}); (err == nil) != acked {
+						t.Fatalf("setup: acknowledged should be %v: %v", acked, err)
+					}
+					synctest.Wait()
+					w.setFault(nil)
+					time.Sleep(time.Minute) // suspicions end
+				}
+				via(0, 2, false, x)
+				via(0, 2, false, vclock.Write{Deleted: true, LastWriteWins: true, ID: vclock.WriteID{Key: [16]byte{2}}})
+				via(2, 0, false, x)
+				via(0, 2, true, x)
+				via(0, 2, true, vclock.Write{Deleted: true, LastWriteWins: true, ID: id})
+				w.setFault(nil)
+				got, err := b.c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: 3, LastWriteWins: true})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if live := got.Object.Answer(time.Now().UnixMilli(), true).Live; len(live) > 0 {
+					t.Errorf("PUT acknowledged, then DELETE acknowledged, and r=3 shows %q", live[0].Value)
 				}
 			})
 		})

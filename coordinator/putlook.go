@@ -49,7 +49,8 @@ func (s *putShell) lookFirst(ctx context.Context) (res PutResult, done bool, err
 		if got.Object.IsZero() && !req.Write.ID.Client {
 			return PutResult{Coordinator: s.c.deps.Self, Acks: got.Acks, N: got.N}, true, nil
 		}
-		known = !req.Write.ID.Client && allDeleted(got.Object)
+		// Under lww, a copy that nobody has heard may be later than these tombstones.
+		known = !req.Write.ID.Client && !req.Write.LastWriteWins && allDeleted(got.Object)
 	}
 	if !known {
 		req.Write = req.Write.After(got.Object, begin.UnixMilli())
