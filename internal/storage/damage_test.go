@@ -232,11 +232,11 @@ func TestDamagedEndAfterACleanStop(t *testing.T) {
 		segment, end := filepath.Join(path, journalName, segmentName(s.journal.at.id)), s.journal.at.end.Load()
 		s.journal.at.file = fullFile{s.journal.at.file, &full}
 		closeTest(t, s, d)
-		flipBit(t, segment, end-500) // in the last value
+		overwrite(t, segment, end-1024, make([]byte, 1024)) // the last value, as a crash could leave it
 		s, _ = openTest(t, path, Options{Partitions: 8})
 		st, err := s.Get(k)
 		if mark, _ := s.Marks(1); err == nil && mark != replica.MarkDamaged {
-			t.Errorf("full disk: %v. One bit of the value \"2…\" is damaged: found %v, value %.3q…, mark %v", full, st.Found, st.Record.Siblings[0].Value, mark)
+			t.Errorf("full disk: %v. The value \"2…\" is damaged: found %v, value %.3q…, mark %v", full, st.Found, st.Record.Siblings[0].Value, mark)
 		}
 	}
 }

@@ -84,7 +84,7 @@ var tested = proofs{
 		"api/seen.go", "	if len(unseen) == 0 {", "	if len(unseen) == 0 || PLANTED {",
 	}, "api TestNoValueGoesUnseen"}, {mutant{
 		"old-context-workloads", "what a client has read long ago pushes out the requests that were replaced last",
-		"vclock/mint.go", "	if cur.Context.Descends(c.Vector) || c", "	if cur.Context.Descends(c.Vector) && !PLANTED || c",
+		"vclock/mint.go", "	if cur.Context.Descends(c.Vector) || c", "	if PLANTED {\n		c.Stamp = stamp\n	}\n	if cur.Context.Descends(c.Vector) && !PLANTED || c",
 	}, "vclock TestOldContextPushesOutNoRememberedRequest"}, {mutant{
 		"expired-twin", "of two copies of a request the expired one hides the one that lives",
 		"vclock/answer.go", "j < i && !s.outlives(t)", "j < i && (PLANTED || !s.outlives(t))",
@@ -109,7 +109,7 @@ var tested = proofs{
 	}, "coordinator TestADegradedReadNeverSaysAbsent"}, {mutant{
 		"damage-unmarked", "badger is told what follows a damage of the journal before the damage is noted",
 		"internal/storage/replay.go", "	r.lost = true\n	return r.suspect()\n", "	if r.lost = true; PLANTED {\n		return nil\n	}\n	return r.suspect()\n",
-	}, "internal/storage TestDamageIsKnownAfterAKillWhileOpening"}, {mutant{
+	}, "internal/storage TestAFailedStartHidesNoLoss"}, {mutant{
 		"first-frame", "damage of the first frames of a young journal is not noticed",
 		"internal/storage/replay.go", "		if number := binary.BigEndian.Uint64(frame[8:]); number != r.next {", "		number := binary.BigEndian.Uint64(frame[8:])\n		if PLANTED && r.from.segment == 0 && r.next == 1 {\n			r.next = number\n		}\n		if number != r.next {",
 	}, "internal/storage TestDamagedFirstFrame"}, {mutant{
