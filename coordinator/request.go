@@ -30,8 +30,8 @@ func count(k, n int) int {
 type PutRequest struct {
 	Bucket, Key string
 	Write       vclock.Write
-	// Found is a read of this node that shows an earlier attempt of the write, or nil. What it found is brought to W replicas, and nothing is minted:
-	// another read may miss the attempt, and nobody knows the context that was read for it.
+	// Found is a read of this node that shows an earlier attempt of the write, or nil. This node sends the read's object to W replicas, and mints
+	// nothing: a primary's look may miss the attempt, and no node knows the context of that attempt.
 	Found *GetResult
 	// HasContext: the client sent Write.Context; else a node may have read it for the client. A delete without one deletes what a
 	// read of R replicas sees.

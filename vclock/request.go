@@ -76,8 +76,8 @@ func (w Write) requestDot(now int64) Dot {
 	}}}
 }
 
-// Without returns the vector without d and the later dots of its actor. Of an actor that is made from a request, nothing is left: a context
-// that a read has found beside the request is then the one that the request came with.
+// Without returns the vector without d and the later dots of its actor. Of an actor that is made from a request, nothing is left: its
+// counter is a day, and counts no earlier writes.
 func (v VersionVector) Without(d Dot) VersionVector {
 	i, found := slices.BinarySearchFunc(v, d.Actor, byActor)
 	switch {

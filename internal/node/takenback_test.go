@@ -14,19 +14,9 @@ import (
 // bring the key back.
 func TestALeaverThatIsTakenBackBringsNothingBack(t *testing.T) {
 	t.Parallel()
-	var nodes []*Node
-	for _, c := range settings(t, 4) {
-		c.Partitions = 8
-		nodes = append(nodes, start(t, c))
-	}
-	ready(t, nodes...)
+	nodes, key := fourWithAKey(t)
 	stay, leaver := nodes[:3], nodes[3]
 	before := leaver.cluster.Ring()
-	key := 0
-	for !before.IsPrimary(keyOf(leaver, key).Partition, leaver.self()) {
-		key++
-	}
-	put(t, nodes[0], key, "was deleted")
 
 	_, done := nodes[0].cluster.Begin() // which holds up the end of the leave
 	if status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/leave/%s", nodes[0].Addr(), leaver.cfg.Name), nil); status/100 != 2 {
@@ -91,19 +81,9 @@ func standsAlone(t *testing.T, epoch uint64, nodes []*Node) {
 // owns partitions only in the middle one of three live epochs. Its old copy must not bring the key back.
 func TestALeaverThatIsTakenBackAndCancelledBringsNothingBack(t *testing.T) {
 	t.Parallel()
-	var nodes []*Node
-	for _, c := range settings(t, 4) {
-		c.Partitions = 8
-		nodes = append(nodes, start(t, c))
-	}
-	ready(t, nodes...)
+	nodes, key := fourWithAKey(t)
 	stay, leaver := nodes[:3], nodes[3]
 	before := leaver.cluster.Ring()
-	key := 0
-	for !before.IsPrimary(keyOf(leaver, key).Partition, leaver.self()) {
-		key++
-	}
-	put(t, nodes[0], key, "was deleted")
 	if status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/leave/%s", nodes[0].Addr(), leaver.cfg.Name), nil); status/100 != 2 {
 		t.Fatalf("leave: %d %s", status, b)
 	}
@@ -143,4 +123,19 @@ func TestALeaverThatIsTakenBackAndCancelledBringsNothingBack(t *testing.T) {
 	if status, b := do(t, "GET", url, nil); status != 404 {
 		t.Errorf("GET: %d %s", status, b)
 	}
+}
+
+// fourWithAKey starts four nodes, and writes a key of which the last node is a primary.
+func fourWithAKey(t *testing.T) (nodes []*Node, key int) {
+	t.Helper()
+	for _, c := range settings(t, 4) {
+		c.Partitions = 8
+		nodes = append(nodes, start(t, c))
+	}
+	ready(t, nodes...)
+	for last := nodes[3]; !last.cluster.Ring().IsPrimary(keyOf(last, key).Partition, last.self()); {
+		key++
+	}
+	put(t, nodes[0], key, "was deleted")
+	return nodes, key
 }

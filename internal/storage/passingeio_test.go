@@ -82,21 +82,7 @@ func TestAHintThatWasUnreadDoesNotReturn(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, d = openTest(t, path, bad)
-	for p := range 4 { // healed
-		m, since := s.Marks(p)
-		if err := s.ClearMark(t.Context(), p, m, since); err != nil || m == 0 {
-			t.Fatal(m, err)
-		}
-	}
-	s.inTables.Store(0)
-	s.journal.collector.restFor = 0
-	tomb := replica.Statement{Key: k}
-	if said, err := s.Confirm(t.Context(), 1, false, []replica.Statement{tomb}); err != nil || !said[0] {
-		t.Fatal("not confirmed", err)
-	}
-	if said := enter(t, s, 1, 5, false, tomb); !said[0] {
-		t.Fatal("not confirmed when the round is entered")
-	}
+	healAndReap(t, s, k)
 	closeTest(t, s, d)
 	if err := os.WriteFile(manifest, before, 0o600); err != nil {
 		t.Fatal(err)
@@ -237,21 +223,7 @@ func TestOneUnreadFrameFillsNoHole(t *testing.T) {
 				t.Fatal(err)
 			}
 			s, d = openTest(t, path, Options{Partitions: 4, segment: func(f segmentFile) segmentFile { return badSector{f, sectors} }})
-			for p := range 4 { // healed
-				m, since := s.Marks(p)
-				if err := s.ClearMark(t.Context(), p, m, since); err != nil || m == 0 {
-					t.Fatal(m, err)
-				}
-			}
-			s.inTables.Store(0)
-			s.journal.collector.restFor = 0
-			tomb := replica.Statement{Key: k}
-			if said, err := s.Confirm(t.Context(), 1, false, []replica.Statement{tomb}); err != nil || !said[0] {
-				t.Fatal("not confirmed", err)
-			}
-			if said := enter(t, s, 1, 5, false, tomb); !said[0] {
-				t.Fatal("not confirmed when the round is entered")
-			}
+			healAndReap(t, s, k)
 			closeTest(t, s, d)
 			if err := os.WriteFile(manifest, before, 0o600); err != nil {
 				t.Fatal(err)
@@ -294,21 +266,7 @@ func TestASecondLossHidesNoFirstOne(t *testing.T) {
 				t.Fatal(err)
 			}
 			s, d = openTest(t, path, Options{Partitions: 4, segment: func(f segmentFile) segmentFile { return badSector{f, sectors} }})
-			for p := range 4 { // healed
-				m, since := s.Marks(p)
-				if err := s.ClearMark(t.Context(), p, m, since); err != nil || m == 0 {
-					t.Fatal(m, err)
-				}
-			}
-			s.inTables.Store(0)
-			s.journal.collector.restFor = 0
-			tomb := replica.Statement{Key: k}
-			if said, err := s.Confirm(t.Context(), 1, false, []replica.Statement{tomb}); err != nil || !said[0] {
-				t.Fatal("not confirmed", err)
-			}
-			if said := enter(t, s, 1, 5, false, tomb); !said[0] {
-				t.Fatal("not confirmed when the round is entered")
-			}
+			healAndReap(t, s, k)
 			name, last := segmentName(s.journal.at.id), s.journal.at.end.Load()
 			put(t, s, other, "last")
 			path = killed(t, s, d)
