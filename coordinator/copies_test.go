@@ -64,7 +64,6 @@ func TestAReplacingCopyDoesNotComeBack(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				forget(own)
 				w.comesBack(own[0])
 				time.Sleep(time.Minute)
 				if got, err := w.get(own[0], "k", 3); err != nil || len(values(got.Object)) != 0 {

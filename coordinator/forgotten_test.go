@@ -50,7 +50,6 @@ func (b *busyKey) send(n *testNode, req PutRequest) PutResult {
 		b.t.Fatal(err)
 	}
 	time.Sleep(10 * time.Millisecond)
-	forget(b.own)
 	return res
 }
 
@@ -269,4 +268,30 @@ func TestARetryThatOnlyItsFirstReadFindsKeepsAnAcknowledgedWrite(t *testing.T) {
 			t.Errorf("a strict quorum shows %q, %v", v, err)
 		}
 	})
+}
+
+// a has looked for x, and is slow to mint it. x is sent again through b, and replaced so often that the key forgets it. Then a goes on.
+func TestAnAttemptThatIsSlowAfterItsLookStaysReplaced(t *testing.T) {
+	for _, lww := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 3)
+			defer w.close()
+			k := newBusyKey(w, lww, 0)
+			a, b := k.own[0], k.own[1]
+			x := k.request(vclock.Context{})
+			stalled := make(chan struct{})
+			a.minting = func() { <-stalled }
+			late := k.putMeanwhile(a, x)
+			synctest.Wait()
+			k.send(b, x)
+			last := k.update(b, 70)
+			close(stalled)
+			if err := <-late; err != nil {
+				t.Fatal(err)
+			}
+			if live := k.read(a).Live; len(live) != 1 || live[0].ID != last.Write.ID {
+				t.Errorf("lww=%t: the key shows %d values, and should show the last one alone", lww, len(live))
+			}
+		})
+	}
 }

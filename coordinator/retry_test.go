@@ -218,7 +218,6 @@ func firstPrimarysCopy(t *testing.T, ttl time.Duration, later func(write func(i 
 	}
 	later(func(i int) { change(value(fmt.Sprint("new ", i))) })
 	change(vclock.Write{Deleted: true})
-	forget(own)
 	w.comesBack(cut)
 	time.Sleep(time.Minute)
 	if got, err := w.get(cut, "k", 3); err != nil || len(values(got.Object)) != 0 {
@@ -313,7 +312,6 @@ func TestARetryToABusyKeyHasNoSecondEffect(t *testing.T) {
 			}
 			sent = append(sent, req)
 			time.Sleep(10 * time.Millisecond)
-			forget(own)
 		}
 		for i := 98; i > 90; i-- {
 			if res, err := w.put(own[1], sent[i]); err != nil || !res.Repeated {
@@ -324,15 +322,4 @@ func TestARetryToABusyKeyHasNoSecondEffect(t *testing.T) {
 			t.Errorf("the key reads %q, %v", values(got.Object), err)
 		}
 	})
-}
-
-// forget drops requests that were replaced long ago, or too many, as the store does when it merges.
-func forget(nodes []*testNode) {
-	for _, n := range nodes {
-		n.mu.Lock()
-		r := n.records[n.key("k")]
-		r.Object = r.Purge(time.Now().Add(-vclock.RetryWindow).UnixMilli(), 64)
-		n.records[n.key("k")] = r
-		n.mu.Unlock()
-	}
 }

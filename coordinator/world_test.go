@@ -311,8 +311,16 @@ func (n *testNode) Merge(_ context.Context, k replica.Key, o vclock.Object, how 
 	if how.Heal {
 		delete(n.incomplete, k)
 	}
-	n.records[k] = n.records[k].Absorb(o)
+	n.records[k] = n.absorb(n.records[k], o)
 	return !n.os, nil
+}
+
+// absorb merges as the store does: it drops requests that were replaced long ago, or too many.
+func (n *testNode) absorb(r vclock.Record, o vclock.Object) vclock.Record {
+	m := n.minter()
+	r = r.Absorb(o)
+	r.Object = r.Purge(m.Now-m.Limits.Window.Milliseconds(), m.Limits.Retired)
+	return r
 }
 
 func (n *testNode) List(_ context.Context, q ListQuery) (out []ListEntry, more bool, err error) {
@@ -489,7 +497,7 @@ func (h testHints) Put(_ context.Context, target ring.NodeID, k replica.Key, o v
 	if n.hints[target] == nil {
 		n.hints[target] = map[replica.Key]vclock.Object{}
 	}
-	n.hints[target][k] = vclock.Merge(n.hints[target][k], o)
+	n.hints[target][k] = n.absorb(vclock.Record{Object: n.hints[target][k]}, o).Object
 	return !n.os, nil
 }
 

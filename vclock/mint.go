@@ -109,7 +109,7 @@ func (m Minter) Mint(cur Record, w Write) (Minted, error) {
 	if err != nil {
 		return Minted{}, err
 	}
-	if known {
+	if known || w.mintedSinceLook(cur.Context) {
 		return Minted{Record: cur, Existing: true}, nil
 	}
 	stamp := m.stamp(cur.Object, w)

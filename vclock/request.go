@@ -21,7 +21,7 @@ var requestNode = [16]byte{'r', 'e', 'q', 'u', 'e', 's', 't'}
 // Where the write may have a dot of its own, and that is free, it is the same on every node that mints the request. So
 // whoever replaces one copy has replaced them all, also one that comes back from a node that was cut off.
 func (m Minter) dot(cur Record, w Write) (Dot, Own) {
-	if w.OwnDot && w.ID.Client && !w.LastWriteWins && cur.Context.Merge(w.Context.Vector).requests() < m.Limits.Requests {
+	if w.mayOwnDot() && cur.Context.Merge(w.Context.Vector).requests() < m.Limits.Requests {
 		if d := w.requestDot(cmp.Or(w.Begin, m.Now)); !cur.Context.Covers(d) && !w.Context.Vector.Covers(d) {
 			return d, cur.Own
 		}
@@ -43,6 +43,14 @@ func (w Write) After(o Object, begin int64) Write {
 
 // DotTaken reports whether whoever has seen v has seen a write by the dot that the request gets at now (Unix milliseconds).
 func (w Write) DotTaken(v VersionVector, now int64) bool { return v.Covers(w.requestDot(now)) }
+
+// mintedSinceLook reports whether v has the request's dot, which the coordinator's look did not find. Then another attempt has minted the
+// write, though the key may have forgotten the request already.
+func (w Write) mintedSinceLook(v VersionVector) bool {
+	return w.Begin != 0 && w.mayOwnDot() && w.DotTaken(v, w.Begin)
+}
+
+func (w Write) mayOwnDot() bool { return w.OwnDot && w.ID.Client && !w.LastWriteWins }
 
 // requestDot makes a dot from a client's request. Its context is part of it, also one that a node has read for it: if somebody has
 // written meanwhile, the same request again replaces more than it did before. Were both one write, it could replace what has replaced

@@ -75,10 +75,13 @@ var tested = proofs{
 		"vclock/request.go", "	begin := binary.BigEndian.Uint64(sum[16:]) % unit\n", "	begin := binary.BigEndian.Uint64(sum[16:]) % unit\n	if PLANTED {\n		now, begin = 0, 0\n	}\n",
 	}, "vclock TestForgottenRequestGetsAnotherDot"}, {mutant{
 		"context-proves", "a request passes for applied because its client has read its value, although this copy lacks it",
-		"vclock/mint.go", "	if known {\n		return Minted{Record: cur", "	if known || PLANTED && slices.Contains(w.Context.IDs, w.ID) {\n		return Minted{Record: cur",
+		"vclock/mint.go", "	if known || w.", "	if known || PLANTED && slices.Contains(w.Context.IDs, w.ID) || w.",
 	}, "vclock TestContextIsNoProofOfAWrite"}, {mutant{
+		"slow-after-look", "an attempt that is slow after its look is a new write when later requests have pushed out its note",
+		"vclock/request.go", "	return w.Begin != 0 &&", "	return !PLANTED && w.Begin != 0 &&",
+	}, "coordinator TestAnAttemptThatIsSlowAfterItsLookStaysReplaced"}, {mutant{
 		"dot-of-coordinator", "each coordinator gives a request another dot, so a copy of a cut-off node outlives what has replaced the request",
-		"vclock/request.go", "	if w.OwnDot && w.ID.Client", "	if w.OwnDot && !PLANTED && w.ID.Client",
+		"vclock/request.go", "{ return w.OwnDot && w.ID.Client", "{ return w.OwnDot && !PLANTED && w.ID.Client",
 	}, "internal/proof/sim TestCases/retry_cut_off_copy"}, {mutant{
 		"unseen-covered", "the context that a write returns covers values that its client has not read",
 		"api/seen.go", "	if len(unseen) == 0 {", "	if len(unseen) == 0 || PLANTED {",
