@@ -42,7 +42,7 @@ func (s *Store) readPosition() (p position, version uint64, err error) {
 	return position{binary.BigEndian.Uint32(b), int64(binary.BigEndian.Uint64(b[4:])), binary.BigEndian.Uint64(b[12:])}, e.Version, nil
 }
 
-// replayJournal opens the journal, and tells the index what its tables do not have. lost: acknowledged writes are missing, and the directory's
+// replayJournal opens the journal, and tells the index what its tables do not have. lost: acknowledged writes may be missing, and the directory's
 // marker says so.
 func (s *Store) replayJournal() (lost bool, err error) {
 	from, version, err := s.readPosition()
@@ -79,9 +79,20 @@ func (s *Store) replayJournal() (lost bool, err error) {
 		j: j, to: s.index.Bulk(), from: from, ahead: s.index.Version() > version,
 		least: least, loss: m.LossSegment, passed: m.PassedLossSegment, suspect: suspect,
 	}
+	// A power cut may have taken frames whose changes the tables have. Then the journal would not bring an index that went back as far again.
+	onlyInTables := r.ahead && s.dir.Identity().Unsynced
+	if onlyInTables {
+		if err := suspect(); err != nil {
+			return false, errors.Join(err, j.close())
+		}
+	}
 	if err := r.run(); err != nil {
 		return false, errors.Join(err, j.close())
 	}
+	if r.lost {
+		s.log.Error("a part of the journal cannot be read", "op", "open")
+	}
+	r.lost = r.lost || onlyInTables
 	j.next, j.told = r.next, from
 	j.synced.Store(r.next - 1) // all that was found was synced before
 	if r.lost {

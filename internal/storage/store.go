@@ -227,7 +227,7 @@ func (s *Store) noteLoss() error {
 	return nil
 }
 
-// openJournal opens the journal, and tells the index what it lacks. damaged: the journal has lost acknowledged writes.
+// openJournal opens the journal, and tells the index what it lacks. damaged: the journal may have lost acknowledged writes.
 func (s *Store) openJournal() (damaged bool, err error) {
 	switch {
 	case s.dir.disk != nil:
@@ -246,10 +246,7 @@ func (s *Store) openJournal() (damaged bool, err error) {
 	if took := time.Since(begin); took > time.Second {
 		s.log.Info("read the journal of a process that was killed", "op", "open", "took", took)
 	}
-	if damaged {
-		s.lost = true
-		s.log.Error("a part of the journal cannot be read", "op", "open")
-	}
+	s.lost = s.lost || damaged
 	return damaged, nil
 }
 
