@@ -15,7 +15,7 @@ import (
 // partitions as the epoch does; what is left of an earlier time in partitions that this node gains is dropped, since a
 // value that was deleted meanwhile may be there; it goes into their reap rounds while it holds nothing; and it marks them
 // as being filled. A new member goes into the rounds of all partitions: it may get hints of each, and must take none that
-// was read before something was reaped. So a member that had left drops all partitions: it may own some in a live epoch that is not the newest.
+// was read before something was reaped. So a member that had left drops its hints, and all partitions: it may own some in a live epoch that is not the newest.
 func (n *Node) prepare(ctx context.Context, e *ring.Epochs) error {
 	if err := n.number(ctx, e); err != nil {
 		return err
@@ -50,7 +50,11 @@ func (n *Node) prepare(ctx context.Context, e *ring.Epochs) error {
 		return err
 	}
 	defer n.endDrop()
-	if err := n.store.StartDrop(ctx, entered); err != nil {
+	drop := n.store.StartDrop
+	if joins { // it may have been a member before, and has made no statements about what was reaped since
+		drop = n.store.Forget
+	}
+	if err := drop(ctx, entered); err != nil {
 		return fmt.Errorf("dropping what is left of an earlier time: %w", err)
 	}
 	rounds, err := n.roundsOf(ctx, e, entered)
