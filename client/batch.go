@@ -74,7 +74,9 @@ func (o Batch) check() error {
 
 // Batch does ops in one request and returns one Result each, in their order.
 // There is no atomicity across keys. Each write carries an Idempotency-Key, so
-// that a batch is repeated as safely as a single write.
+// that a batch is repeated as safely as a single write. But if it writes a key
+// after another operation on that key, it is repeated only if nothing was done:
+// a second run could do the earlier operation after the write.
 func (c *Client) Batch(ctx context.Context, ops []Op, opt Batch) ([]Result, error) {
 	if err := opt.check(); err != nil {
 		return nil, err
@@ -93,7 +95,7 @@ func (c *Client) Batch(ctx context.Context, ops []Op, opt Batch) ([]Result, erro
 		}
 	}
 	a, err := c.do(ctx, &request{
-		method: http.MethodPost, path: "/batch", query: q, body: body, repeat: true,
+		method: http.MethodPost, path: "/batch", query: q, body: body, repeat: repeatable(ops),
 		header: http.Header{"Content-Type": {"application/x-ndjson"}},
 	})
 	if err != nil {
@@ -106,6 +108,20 @@ func (c *Client) Batch(ctx context.Context, ops []Op, opt Batch) ([]Result, erro
 		}
 	}
 	return results, err
+}
+
+// repeatable reports whether no write follows another operation on its key.
+func repeatable(ops []Op) bool {
+	type target struct{ bucket, key string }
+	seen := make(map[target]bool, len(ops))
+	for _, op := range ops {
+		t := target{op.Bucket, op.Key}
+		if seen[t] && op.Op != "get" {
+			return false
+		}
+		seen[t] = true
+	}
+	return true
 }
 
 func encodeOps(ops []Op) (body []byte, reads, writes bool, err error) {

@@ -248,7 +248,7 @@ func TestBatchIsRepeatedUnderTheSameIdempotencyKeys(t *testing.T) {
 			}
 			return reply(200, "{\"status\":204}\n{\"status\":200}\n{\"status\":204}\n"), nil
 		})
-		ops := []Op{{Op: "put", Bucket: "b", Key: "k"}, {Op: "get", Bucket: "b", Key: "k"}, {Op: "delete", Bucket: "b", Key: "k", IdempotencyKey: "mine"}}
+		ops := []Op{{Op: "put", Bucket: "b", Key: "k"}, {Op: "get", Bucket: "b", Key: "k"}, {Op: "delete", Bucket: "c", Key: "k", IdempotencyKey: "mine"}}
 		if _, err := c.Batch(t.Context(), ops, Batch{}); err != nil {
 			t.Fatal(err)
 		}

@@ -74,7 +74,7 @@ func TestResultsOfABatchTellOfAllItsAttempts(t *testing.T) {
 				}
 				return reply(200, none+none+none+`{"status":204}`), nil
 			})
-			ops := []Op{{Op: "put", Bucket: "b", Key: "k"}, {Op: "delete", Bucket: "b", Key: "k"}, {Op: "get", Bucket: "b", Key: "k"}, {Op: "put", Bucket: "b", Key: "l"}}
+			ops := []Op{{Op: "put", Bucket: "b", Key: "k"}, {Op: "delete", Bucket: "b", Key: "m"}, {Op: "get", Bucket: "b", Key: "k"}, {Op: "put", Bucket: "b", Key: "l"}}
 			got, err := c.Batch(t.Context(), ops, Batch{})
 			if err != nil || tries != 2 {
 				t.Fatalf("%d tries, error %v", tries, err)
@@ -87,6 +87,27 @@ func TestResultsOfABatchTellOfAllItsAttempts(t *testing.T) {
 				t.Errorf("%s, then more results than operations: %v, error %v; want the outcome %s", first, got[0].Problem, err, want)
 			}
 		})
+	}
+}
+
+// In a second run, a get would miss what the first run has deleted since, and a put that had failed would come after the delete.
+func TestABatchIsNotRepeatedOutOfOrder(t *testing.T) {
+	for _, earlier := range []string{"get", "put"} {
+		for first, want := range map[string]int{"refused": 2, "too late": 1, "no answer": 1} {
+			synctest.Test(t, func(t *testing.T) {
+				tries := 0
+				c := scripted(t, Options{}, []string{"a", "b"}, func(r *http.Request) (*http.Response, error) {
+					if tries++; tries == 1 {
+						return attempts[first].do(r)
+					}
+					return reply(200, "{\"status\":204}\n{\"status\":204}\n"), nil
+				})
+				_, err := c.Batch(t.Context(), []Op{{Op: earlier, Bucket: "b", Key: "k"}, {Op: "delete", Bucket: "b", Key: "k"}}, Batch{})
+				if tries != want || (err == nil) != (want == 2) {
+					t.Errorf("%s and delete, %s: %d tries, error %v; want %d tries", earlier, first, tries, err, want)
+				}
+			})
+		}
 	}
 }
 
