@@ -227,15 +227,16 @@ func readable(e *ring.Epochs, from ring.NodeID, epoch uint64) (*ring.Ring, error
 }
 
 // mayRead reports whether another node may read by a live epoch. From the moment that this node reads by a later epoch, others
-// may write to that one alone. Before they do, they wait until the members of the read's epoch and of all later ones read by
-// it, too; a node that has left or was removed, and was frozen meanwhile, they do not wait for.
+// may write to that one alone. Before they do, they wait until the members of the read's epoch and of the next one read by
+// it, too; a node that has left or was removed, and was frozen meanwhile, they do not wait for. A later epoch proves nothing: it
+// may have been decided after the read's epoch had ended, and take such a node back.
 func mayRead(e *ring.Epochs, from ring.NodeID, epoch uint64) bool {
 	if e.Reading().Epoch() <= epoch {
 		return true
 	}
 	return !e.Removed(from) && slices.ContainsFunc(e.Rings(), func(r *ring.Ring) bool {
 		_, member := r.Layout().Member(from)
-		return member && r.Epoch() >= epoch
+		return member && (r.Epoch() == epoch || r.Epoch() == epoch+1)
 	})
 }
 

@@ -203,11 +203,12 @@ func TestReadersGoOverBeforeTheOldEpochEnds(t *testing.T) {
 // the old epoch still lives. Nobody waited for a reader that is no member any more, so they must not answer it.
 func TestFrozenNodeThatIsNoMemberReadsNothingOld(t *testing.T) {
 	for name, layout := range map[string]struct {
-		old, next []int
-		removed   bool
+		old, next     []int
+		removed, back bool
 	}{
-		"it had left before":           {old: []int{0, 1, 2, 3, 7}, next: []int{0, 1, 2, 3, 4, 5, 6, 7}},
-		"it was removed by the change": {old: []int{0, 1, 2, 3, 7, 8}, next: []int{0, 1, 2, 3, 4, 5, 6, 7}, removed: true},
+		"a late cancellation takes it back": {old: []int{0, 1, 2, 3, 7}, next: []int{0, 1, 2, 3, 4, 5, 6, 7}, back: true},
+		"it had left before":                {old: []int{0, 1, 2, 3, 7}, next: []int{0, 1, 2, 3, 4, 5, 6, 7}},
+		"it was removed by the change":      {old: []int{0, 1, 2, 3, 7, 8}, next: []int{0, 1, 2, 3, 4, 5, 6, 7}, removed: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -220,7 +221,11 @@ func TestFrozenNodeThatIsNoMemberReadsNothingOld(t *testing.T) {
 				if layout.removed {
 					removed = append(removed, frozen.id)
 				}
-				e, err := ring.NewEpochs([]*ring.Ring{c.old, c.next}, 2, removed)
+				rings := []*ring.Ring{c.old, c.next}
+				if layout.back {
+					rings = append(rings, w.ringOf(3, 0, 1, 2, 3, 7, 8))
+				}
+				e, err := ring.NewEpochs(rings, 2, removed)
 				if err != nil {
 					t.Fatal(err)
 				}
