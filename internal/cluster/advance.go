@@ -66,7 +66,7 @@ func (c *Cluster) mayGo(s epochState, base uint64) error {
 		return nil
 	}
 	c.mu.Lock()
-	stopped := c.stopReason != ""
+	stopped := c.outForGoodLocked()
 	c.mu.Unlock()
 	if stopped {
 		return nil

@@ -142,7 +142,12 @@ func (c *Cluster) Gone() bool {
 			return false
 		}
 	}
-	return c.gone != "" && (c.behind || strings.Contains(c.stopReason, WasRemoved) || !c.takenBackLocked())
+	return c.gone != "" && (c.outForGoodLocked() || !c.takenBackLocked())
+}
+
+// outForGoodLocked reports whether this node was removed or left behind. A refusal as a copy may end with a restart.
+func (c *Cluster) outForGoodLocked() bool {
+	return c.behind || strings.Contains(c.stopReason, WasRemoved)
 }
 
 // takenBackLocked reports whether this node is a member in a decided epoch that it has not adopted yet. mu is held.
