@@ -356,6 +356,10 @@ func (c *Cluster) take(ctx context.Context, s epochState) error {
 	if err := c.allHold(ctx, *next.newest()); err != nil {
 		return err
 	}
+	// Until the epoch was noted, older ones may have ended here, and their partitions may be being dropped.
+	if next, err = c.joined(c.live(), s); err != nil || next == nil {
+		return err
+	}
 	if err := c.endLeave(*next); err != nil {
 		return err
 	}

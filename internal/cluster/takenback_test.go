@@ -168,3 +168,63 @@ func TestALeaverThatIsTakenBackAndRefusedIsNotGone(t *testing.T) {
 		}
 	})
 }
+
+// guardedState calls a function before each Save, which fails with its error.
+type guardedState struct {
+	State
+	before func(name string, data []byte) error
+}
+
+func (s guardedState) Save(name string, data []byte) error {
+	if err := s.before(name, data); err != nil {
+		return err
+	}
+	return s.State.Save(name, data)
+}
+
+// A member acts on the end of epoch 1 while it stores a cancellation that goes back to that epoch. From then on it may drop what it held in epoch 1,
+// so it must prepare as a node that gains that again.
+func TestAMemberPreparesForNoEpochThatHasEnded(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, nodes := w.members(3)
+		w.kill(nodes[2])
+		var late atomic.Bool
+		var base atomic.Uint64
+		cfgs[2].State = guardedState{cfgs[2].State, func(name string, data []byte) error {
+			s, _ := decodeEpochs(data)
+			switch {
+			case name == keyEpochs && late.Load() && s.layouts[0].Epoch > 1:
+				return errors.New("the news is late")
+			case name == keyHeard && s.newest().Epoch == 3 && late.Swap(false):
+				nodes[2].advance()
+			}
+			return nil
+		}}
+		var filled atomic.Bool
+		cfgs[2].Incomplete = func(*ring.Epochs) error {
+			if !filled.Load() {
+				return errors.New("being filled")
+			}
+			return nil
+		}
+		cfgs[2].Prepare = func(_ context.Context, e *ring.Epochs) error {
+			if e.At(3) != nil {
+				base.CompareAndSwap(0, e.Base().Epoch())
+			}
+			return nil
+		}
+		nodes[2] = w.start(cfgs[2], addrOf(3))
+		w.awaitVoters(nodes...)
+		late.Store(true)
+		apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
+		time.Sleep(10 * time.Second) // so that it is the last to say sync, and the first to say sync_ack
+		filled.Store(true)
+		w.awaitEpoch(time.Minute, 2, nodes[:2]...)
+		time.Sleep(10 * time.Second)
+		apply(t, nodes[2], Request{Action: ActionCancel})
+		w.awaitEpoch(time.Minute, 3, nodes...)
+		if base.Load() != 2 {
+			t.Errorf("it has prepared with epoch %d as the base, and adopted epoch 2", base.Load())
+		}
+	})
+}
