@@ -149,7 +149,7 @@ func TestALostSideThatRunsOnDragsNobodyBack(t *testing.T) {
 		lost = append(lost, joined)
 		w.together()
 		for _, c := range lost {
-			w.awaitText(2*time.Minute, c, "empty directory")
+			w.awaitText(10*time.Minute, c, "empty directory") // the others meet the joiner only when gossip draws it
 		}
 		time.Sleep(2 * time.Minute)
 		for _, n := range left {

@@ -207,8 +207,14 @@ var tested = proofs{
 		"internal/storage/dir.go", "m.RoundsLost || lost", "m.RoundsLost && !PLANTED || lost",
 	}, "internal/node TestDamageTakesBackNoReapRound"}, {mutant{
 		"middle-epoch-kept", "a member that had left keeps its old copy of what it owns only in a middle epoch",
-		"internal/node/epochs.go", "	if err := n.store.StartDrop(ctx, entered); err != nil {", "	dropped := entered\n	if PLANTED {\n		dropped = gained\n	}\n	if err := n.store.StartDrop(ctx, dropped); err != nil {",
+		"internal/node/epochs.go", "	if err := drop(ctx, entered); err != nil {", "	dropped := entered\n	if PLANTED {\n		dropped = gained\n	}\n	if err := drop(ctx, dropped); err != nil {",
 	}, "internal/node TestALeaverThatIsTakenBackAndCancelledBringsNothingBack"}, {mutant{
+		"joiner-keeps-hints", "a member that had left keeps a hint that damage of its journal has brought back",
+		"internal/node/epochs.go", "	if joins { // it may", "	if joins && !PLANTED { // it may",
+	}, "internal/node TestALeaverThatIsTakenBackBringsNoHintBack"}, {mutant{
+		"late-reader", "a node that a late cancellation takes back may read by an epoch that has ended without it",
+		"coordinator/epochs.go", "r.Epoch() == epoch+1)", "r.Epoch() == epoch+1 || PLANTED && r.Epoch() > epoch)",
+	}, "coordinator TestFrozenNodeThatIsNoMemberReadsNothingOld"}, {mutant{
 		"moved-hint-early", "a hint is deleted when the newest primaries have it, although reads go by others",
 		"hinted/moved.go", "			if b.e.Removed(id) {", "			if b.e.Removed(id) || PLANTED && !b.e.Newest().IsPrimary(h.Key.Partition, id) {",
 	}, "hinted TestAMovedHintReachesThePrimariesThatAreRead"}, {mutant{
