@@ -74,6 +74,8 @@ type GetRequest struct {
 	Seen []session.Name
 	// Hears is how many replicas are heard at least, if so many are alive.
 	Hears session.Hears
+	// Anyway: what was heard is returned as degraded even if it may lack what the session has seen. It is not for a client to see.
+	Anyway bool
 }
 
 // GetResult is the merge of what at least R replicas hold; its Object is zero when the key was never written. The

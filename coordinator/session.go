@@ -61,6 +61,8 @@ func (s *getShell) heed(ctx context.Context, req *GetRequest) (lacking bool, err
 	switch {
 	case !lacking:
 		return false, nil
+	case req.Anyway && !refused:
+		return true, nil
 	case err == nil && (!req.Sloppy || !s.mayDegrade || !s.found() || refused):
 		err = s.fail(Unavailable, "no replica that answers knows a write that this session has seen")
 	}
