@@ -295,3 +295,19 @@ func TestAnAttemptThatIsSlowAfterItsLookStaysReplaced(t *testing.T) {
 		})
 	}
 }
+
+// The clock of a is a year ahead while it coordinates 70 writes, and is then set right. A week later x is written, replaced once, and sent again at once.
+func TestAKeyRemembersRequestsAgainAfterAWrongClock(t *testing.T) {
+	wantNoSecondEffect(t, []bool{false, true}, func(k *busyKey) PutRequest {
+		a := k.own[0]
+		a.ahead = 365 * 24 * time.Hour
+		k.update(a, 70)
+		synctest.Wait()
+		a.ahead = 0
+		time.Sleep(7 * 24 * time.Hour)
+		k.update(a, 1)
+		x := k.update(a, 1)
+		k.update(a, 1)
+		return x
+	})
+}

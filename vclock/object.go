@@ -198,7 +198,8 @@ func (o Object) Bytes() int {
 }
 
 // Purge drops retired ids noted before the Unix milliseconds cutoff, and of the others all but the latest keep. It
-// is local housekeeping, no part of Merge: a replica that purges later hands the id on once more, harmlessly.
+// is local housekeeping, no part of Merge: a replica that purges later hands the id on once more, harmlessly. Dates more than 25 hours
+// after cutoff come from a clock that was wrong, and count as the oldest.
 func (o Object) Purge(cutoff int64, keep int) Object {
 	old := func(r Retired) bool { return r.At < cutoff }
 	if len(o.Retired) <= keep && !slices.ContainsFunc(o.Retired, old) {
@@ -206,7 +207,15 @@ func (o Object) Purge(cutoff int64, keep int) Object {
 	}
 	left := slices.DeleteFunc(slices.Clone(o.Retired), old)
 	if len(left) > keep {
-		slices.SortFunc(left, func(x, y Retired) int { return cmp.Or(cmp.Compare(y.At, x.At), x.ID.Compare(y.ID)) })
+		wrong := func(r Retired) int { // such notes would push out all others until their date has come
+			if r.At-(RetryWindow+maxAhead).Milliseconds() > cutoff {
+				return 1
+			}
+			return 0
+		}
+		slices.SortFunc(left, func(x, y Retired) int {
+			return cmp.Or(cmp.Compare(wrong(x), wrong(y)), cmp.Compare(y.At, x.At), x.ID.Compare(y.ID))
+		})
 		left = left[:keep]
 		slices.SortFunc(left, func(x, y Retired) int { return x.ID.Compare(y.ID) })
 	}
