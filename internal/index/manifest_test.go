@@ -80,3 +80,31 @@ func hasDeletions(manifest string) bool {
 	m, _, err := badger.ReplayManifestFile(f, 0, badger.DefaultOptions(""))
 	return err == nil && m.Deletions > 0
 }
+
+// Every third sync of the manifest fails, while tables are written and merged beside each other.
+func TestManifestWhoseSyncsFailAgainAndAgain(t *testing.T) {
+	dir := t.TempDir()
+	var syncs, failed atomic.Int32
+	failsSync.Store(new(func(f *os.File) bool {
+		if !hasDeletions(f.Name()) || failed.Load() >= 12 || syncs.Add(1)%3 != 1 {
+			return false
+		}
+		failed.Add(1)
+		return true
+	}))
+	defer failsSync.Store(nil)
+	x, err := Open(dir, Options{Logger: slog.New(slog.DiscardHandler), Tune: small, Failed: func(error) {}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := fill(t, x, func() bool { return failed.Load() >= 12 })
+	if err := x.Close(time.Minute); err != nil {
+		t.Fatal(err)
+	}
+	if cut, err := Check(dir); cut || err != nil {
+		t.Fatal(cut, err)
+	}
+	if later, _ := killed(t, dir); later != n {
+		t.Errorf("%d of %d transactions", later, n)
+	}
+}
