@@ -39,8 +39,12 @@ func (s *Store) deleteHints(ctx context.Context, target ring.NodeID) error {
 			return err
 		}
 		for _, h := range page {
-			if _, err := s.DeleteHint(ctx, target, h.Key, h.Digest); err != nil {
+			deleted, err := s.DeleteHint(ctx, target, h.Key, h.Digest)
+			if err != nil {
 				return err
+			}
+			if !deleted { // only one of the two reads may have failed
+				return errors.New("a hint was not as it had been read, and is not deleted")
 			}
 		}
 		if !more {
