@@ -9,8 +9,9 @@ import (
 	"net"
 	"time"
 
-	"github.com/dunlindb/dunlin/ring"
 	"github.com/hashicorp/memberlist"
+
+	"github.com/dunlindb/dunlin/ring"
 )
 
 // Limits of what a node may say about itself: all of it must fit into one gossip metadata message.
@@ -24,7 +25,8 @@ const (
 
 // State keeps small named files. Storage supplies it.
 type State interface {
-	// Load returns what Save stored under the name, or nil and no error when there is nothing.
+	// Load returns what Save stored under the name, or nil and no error when there is nothing. For a file that was stored and is gone, the
+	// error wraps fs.ErrNotExist.
 	Load(name string) ([]byte, error)
 	// Save replaces the file atomically and has fsynced it when it returns nil.
 	Save(name string, data []byte) error

@@ -76,18 +76,20 @@ type startTable struct {
 	atStarts []uint64 // the latest starts of this directory, oldest first, each with the last frame that its journal held then
 }
 
-// SetJournal has peers told of this node's journal. It is called once, before peers are connected to.
-func (c *Cluster) SetJournal(j Journal) {
+// SetJournal has peers told of this node's journal. It is called once, before peers are connected to. After an error, the node must not serve:
+// an older copy could add frames, and pass for the latest one at its next start.
+func (c *Cluster) SetJournal(j Journal) error {
 	c.epochMu.Lock() // held by others that set the hello
 	defer c.epochMu.Unlock()
 	if c.atStarts = append(c.atStarts, c.start, j.Found); len(c.atStarts) > 2*maxFound {
 		c.atStarts = slices.Clone(c.atStarts[2:])
 	}
 	if err := c.cfg.State.Save(keyFound, encodeStarts(c.atStarts)); err != nil {
-		c.log.Warn("if this directory is an older copy, the others may not notice after the next start", "op", "save", "err", err)
+		return fmt.Errorf("storing what this start has found in the journal: %w", err)
 	}
 	c.journal.Store(&j)
 	c.setHello()
+	return nil
 }
 
 func (c *Cluster) loadFound() error {

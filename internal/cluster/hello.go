@@ -268,6 +268,9 @@ func (c *Cluster) remember(id ring.NodeID, h *hello) error {
 	if known && held == latest {
 		return nil
 	}
+	if !known { // a frame says nothing without the start that told it
+		delete(c.frames, id)
+	}
 	if err := c.compareFrames(id, h); err != nil {
 		return err
 	}

@@ -91,7 +91,7 @@ func TestANodeIsKnownToAllOnceEachMemberKnowsItsJournal(t *testing.T) {
 		w.kill(nodes[1])
 		b := w.startJournaled(cfgs[1], addrOf(2))
 		c := w.startWith(cfgs[2], addrOf(3), func(c *Cluster) {
-			c.SetJournal(*nodes[2].journal.Load())
+			w.setJournal(c, *nodes[2].journal.Load())
 			w.apart([]*Cluster{c}, []*Cluster{b})
 		})
 		for range 30 {

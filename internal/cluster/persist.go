@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 
@@ -176,8 +177,14 @@ func (c *Cluster) welcome() error {
 	return c.setAsked(joinAsked)
 }
 
+// dispensable are the files that may be lost: caches, and those that the manual has operators delete.
+var dispensable = []string{keyPeers, keyCapabilities, keySeen, keyFrames, keyBehind}
+
 func (c *Cluster) read(name string) ([]byte, error) {
 	b, err := c.cfg.State.Load(name)
+	if errors.Is(err, fs.ErrNotExist) && slices.Contains(dispensable, name) {
+		return nil, nil
+	}
 	if err != nil {
 		return nil, fmt.Errorf("reading %q of the data directory: %w", name, err)
 	}

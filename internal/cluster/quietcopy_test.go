@@ -26,7 +26,14 @@ func (w *world) startJournaled(cfg Config, addr string) *Cluster {
 	j := Journal{Found: last(), Synced: last, Add: func() error {
 		return state.Save(keyJournal, binary.BigEndian.AppendUint64(nil, last()+1))
 	}}
-	return w.startWith(cfg, addr, func(c *Cluster) { c.SetJournal(j) })
+	return w.startWith(cfg, addr, func(c *Cluster) { w.setJournal(c, j) })
+}
+
+func (w *world) setJournal(c *Cluster, j Journal) {
+	w.t.Helper()
+	if err := c.SetJournal(j); err != nil {
+		w.t.Fatal(err)
+	}
 }
 
 // journaled are founders that have journals and may vote.

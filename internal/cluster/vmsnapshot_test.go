@@ -36,7 +36,7 @@ func TestAProcessThatGoesBackWithItsDiskIsTakenForACopy(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.SetJournal(Journal{Found: h.Frame, Synced: func() uint64 { return lastFrame(snapshot) }})
+			w.setJournal(c, Journal{Found: h.Frame, Synced: func() uint64 { return lastFrame(snapshot) }})
 			c.hello.Store(&hello)
 			for n, p := range told {
 				c.peers[n.cfg.Self].told, c.peers[n.cfg.Self].toldStart = p.told, p.toldStart

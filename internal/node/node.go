@@ -186,7 +186,9 @@ func (n *Node) openStore(context.Context) error {
 		return config.Problem("data", err)
 	}
 	n.store = store
-	n.cluster.SetJournal(cluster.Journal{Found: store.FrameAtOpen(), Synced: store.SyncedFrame, Add: store.AddFrame})
+	if err := n.cluster.SetJournal(cluster.Journal{Found: store.FrameAtOpen(), Synced: store.SyncedFrame, Add: store.AddFrame}); err != nil {
+		return config.Problem("data", err)
+	}
 	return nil
 }
 

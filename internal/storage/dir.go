@@ -307,6 +307,10 @@ func (d *Dir) end() {
 func (d *Dir) mark(change func(*marker)) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	return d.markLocked(change)
+}
+
+func (d *Dir) markLocked(change func(*marker)) error {
 	if !d.persistent() {
 		return nil
 	}

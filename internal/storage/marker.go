@@ -45,6 +45,8 @@ type marker struct {
 	Upgraded bool `json:"upgraded,omitempty"`
 	// RoundsLost: a run may have lost reap rounds, and the node has not yet entered those of the other members.
 	RoundsLost bool `json:"rounds_lost,omitempty"`
+	// StateFiles have been saved in state/, so one of them that is missing was lost.
+	StateFiles []string `json:"state_files,omitempty"`
 	// Checksum is of all other fields. Earlier releases write none.
 	Checksum uint64 `json:"checksum,string,omitempty"`
 }
@@ -77,7 +79,7 @@ func (m marker) identity() Identity {
 	return Identity{
 		Node: m.Node, Cluster: m.Cluster, Fresh: !m.Store,
 		CleanStop: clean, Unsynced: unsynced,
-		MayHaveLost: m.MayHaveLost || unsynced,
+		MayHaveLost: m.MayHaveLost || unsynced || !clean && m.Format == 1, // badger takes damage of its logs for their end
 	}
 }
 

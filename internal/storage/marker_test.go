@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"reflect"
 	"testing"
 )
 
@@ -27,13 +28,13 @@ func TestADamagedMarkerIsRefused(t *testing.T) {
 		got.Checksum = 0
 		return got, err
 	}
-	if got, err := read(bytes.ReplaceAll(whole, []byte("\n"), []byte("\r\n"))); err != nil || got != m {
+	if got, err := read(bytes.ReplaceAll(whole, []byte("\n"), []byte("\r\n"))); err != nil || !reflect.DeepEqual(got, m) {
 		t.Fatalf("with other line ends: %+v, %v", got, err)
 	}
 	for bit := range 8 * len(whole) {
 		b := bytes.Clone(whole)
 		b[bit/8] ^= 1 << (bit % 8)
-		if got, err := read(b); err == nil && got != m {
+		if got, err := read(b); err == nil && !reflect.DeepEqual(got, m) {
 			t.Errorf("this is accepted: %s", b)
 		}
 	}

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"archive/tar"
+	"bytes"
 	"compress/gzip"
 	"errors"
 	"fmt"
@@ -251,5 +252,48 @@ func TestAnUpgradedIndexWithAPositionDoesNotGoBack(t *testing.T) {
 		if m, _ := s.Marks(1); m == 0 {
 			t.Errorf("a record of format 1 is gone, without a mark: %q, %v", all, err)
 		}
+	}
+}
+
+// A node of format 1 is killed, and one bit of badger's log changes, or the log is lost. The present release starts in the directory.
+func TestADamagedLogOfFormat1IsNoticed(t *testing.T) {
+	for _, fault := range []string{"none", "bit", "missing"} {
+		t.Run(fault, func(t *testing.T) {
+			o, k := Options{Partitions: 4}, replica.Key{Partition: 1, Bucket: "b", Key: "1"}
+			s, d := openTest(t, unpack(t, "datadir-v1.tar.gz"), o)
+			put(t, s, k, "acknowledged")
+			var record []byte // a small one is as in format 1
+			edit(t, s, encodeKey(k), func(b []byte) []byte { record = bytes.Clone(b); return record })
+			closeTest(t, s, d)
+
+			dir, image := unpack(t, "datadir-v1.tar.gz"), t.TempDir()
+			m, _, err := readMarker(dir)
+			must(t, err)
+			m.CleanStop, m.Durability = false, Fsync.String()
+			must(t, m.write(dir))
+			x, err := index.Open(filepath.Join(dir, dataName), index.Options{Logger: slog.New(slog.DiscardHandler)})
+			must(t, err)
+			defer x.Close(time.Minute)
+			for _, e := range [][2][]byte{{metaKey("early"), seal(metaMagic, "early", []byte("first commit"))}, {encodeKey(k), record}} {
+				b := x.Bulk()
+				must(t, errors.Join(b.Set(e[0], e[1]), b.Commit()))
+			}
+			copyDir(t, dir, image)
+			logs, err := filepath.Glob(filepath.Join(image, dataName, "*.mem"))
+			must(t, err)
+			b, err := os.ReadFile(logs[0])
+			must(t, err)
+			switch fault {
+			case "bit":
+				flipBit(t, logs[0], int64(bytes.Index(b, []byte("first commit"))))
+			case "missing":
+				must(t, os.Remove(logs[0]))
+			}
+			s, _ = openTest(t, image, o)
+			mark, _ := s.Marks(1)
+			if got := get(t, s, k).Record.Siblings[0].Value; string(got) != "acknowledged" && mark == 0 {
+				t.Errorf("the key shows the replaced value %q, and no partition is marked", got)
+			}
+		})
 	}
 }

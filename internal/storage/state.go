@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -63,7 +64,7 @@ func unseal(magic, name string, b []byte) ([]byte, error) {
 }
 
 // Load returns what Save last stored under name, or nil and no error when there is nothing. A file that cannot be
-// trusted is an error that wraps ErrDamaged.
+// trusted is an error that wraps ErrDamaged. If the file was saved and is gone, the error wraps fs.ErrNotExist, too.
 func (d *Dir) Load(name string) ([]byte, error) {
 	if err := checkStateName(name); err != nil {
 		return nil, err
@@ -81,13 +82,16 @@ func (d *Dir) Load(name string) ([]byte, error) {
 	path := filepath.Join(d.path, stateName, name)
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
+		if slices.Contains(d.marker.StateFiles, name) {
+			return nil, fmt.Errorf("%w: %s has lost %s (%w); %s", ErrDamaged, d.path, filepath.Join(stateName, name), fs.ErrNotExist, putBack)
+		}
 		return nil, nil
 	}
 	if err != nil {
 		return nil, unusable(d.path, err)
 	}
 	if info.Size() > MaxState+stateHeader {
-		return nil, fmt.Errorf("%w: %s: %d bytes; restore it from a backup", ErrDamaged, path, info.Size())
+		return nil, fmt.Errorf("%w: %s: %d bytes; %s", ErrDamaged, path, info.Size(), putBack)
 	}
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -95,7 +99,7 @@ func (d *Dir) Load(name string) ([]byte, error) {
 	}
 	data, err := unseal(stateMagic, name, b)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s: %w; restore it, or move the data directory aside and start empty", ErrDamaged, path, err)
+		return nil, fmt.Errorf("%w: %s: %w; %s", ErrDamaged, path, err, putBack)
 	}
 	return data, nil
 }
@@ -124,5 +128,8 @@ func (d *Dir) Save(name string, data []byte) error {
 	if err := writeFile(filepath.Join(d.path, stateName, name), seal(stateMagic, name, data)); err != nil {
 		return unusable(d.path, fmt.Errorf("state file %s: %w", name, err))
 	}
-	return nil
+	if slices.Contains(d.marker.StateFiles, name) {
+		return nil
+	}
+	return d.markLocked(func(m *marker) { m.StateFiles = slices.Concat(m.StateFiles, []string{name}) })
 }
