@@ -72,3 +72,43 @@ func TestADamagedRecordHoldsUpNoLeave(t *testing.T) {
 		}
 	})
 }
+
+// A write is on two old owners. The record of the one that stays is incomplete, and it asks the one that goes. The request waits there for the
+// budget. Meanwhile the old epoch ends, and the partition is dropped. That there is nothing must not heal the record.
+func TestARecordIsNotHealedFromADroppedPartition(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, worldOptions{nodes: 4, members: 3, partitions: 16, n: 3, idle: true})
+		c := &change{world: w, old: w.ring}
+		c.next = c.ringOf(2, 0, 1, 2, 3)
+		stays, goes, gainer := w.nodes[0], w.nodes[1], w.nodes[3]
+		k := w.key(0)
+		for i := 1; c.next.IsPrimary(k.Partition, goes.id); i++ {
+			k = w.key(i)
+		}
+		merge := func(n *testNode, from *testNode) {
+			got, _ := from.store.Get(k)
+			if err := n.store.Merge(t.Context(), k, got.Object, replica.MergeOptions{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.writeAll(k, "old")
+		goes.store.write(k, "new", true, false)
+		merge(stays, goes) // acknowledged with w=2
+		stays.damage(k)
+		merge(stays, w.nodes[2]) // an exchange: the record is incomplete now
+		merge(gainer, goes)      // it is filled
+		c.know(2, c.both(), 0, 1, 2, 3)
+
+		goes.s.pace.spend(goes.s.opt.BytesPerSecond * 5 / 2) // it has filled the gainer
+		w.busy.Go(func() {
+			time.Sleep(time.Second)
+			c.know(2, []*ring.Ring{c.next}, 0, 1, 2, 3)
+			goes.store.with(k.Partition, func(p *memPart) { p.drop(replica.Cursor{Bucket: k.Bucket, Key: k.Key}) })
+		})
+		stays.s.healOne(t.Context(), stays.Epochs(), k, map[ring.NodeID]bool{})
+		got, _ := stays.store.Get(k)
+		if v := string(got.Object.Siblings[0].Value); !got.Incomplete && v != "new" {
+			t.Errorf("the record counts again, and holds %q", v)
+		}
+	})
+}

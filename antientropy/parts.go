@@ -142,6 +142,9 @@ func (s *Syncer) servePart(ctx context.Context, from ring.NodeID, body []byte) (
 	if err != nil {
 		return nil, storeFailed(err)
 	}
+	if err := s.stillAs(e); err != nil {
+		return nil, err
+	}
 	reply := partReply{found: found{state: foundObject, round: got.Round}, digest: got.Digest, total: len(got.Object.Siblings)}
 	switch {
 	case got.Corrupt:

@@ -72,6 +72,15 @@ func (s *Syncer) numberedAs(e *ring.Epochs) error {
 	return nil
 }
 
+// stillAs returns nil if what was read for a request by e was there to be read. While the request waited, an epoch may have ended here, and its
+// partitions may have been dropped.
+func (s *Syncer) stillAs(e *ring.Epochs) error {
+	if now := s.deps.View.Epochs(); now == nil || now.At(e.Base().Epoch()) == nil {
+		return refuse(CodeEpoch, "an epoch of the layout has ended here meanwhile")
+	}
+	return s.numberedAs(e)
+}
+
 // shares reports whether both nodes hold p in some live epoch.
 func (s *Syncer) shares(e *ring.Epochs, p int, peer ring.NodeID) bool {
 	return p < e.Partitions() && e.Holds(p, s.deps.Self) && e.Holds(p, peer)
@@ -109,7 +118,7 @@ func (s *Syncer) serveRoots(ctx context.Context, from ring.NodeID, body []byte) 
 		}
 		reply.flags[i] = s.rootFlags(p, m.root(i))
 	}
-	return reply.encode(), s.numberedAs(e)
+	return reply.encode(), s.stillAs(e)
 }
 
 func (s *Syncer) rootFlags(p int, theirs replica.Sum) (flags byte) {
@@ -151,7 +160,7 @@ func (s *Syncer) serveLeaves(ctx context.Context, from ring.NodeID, body []byte)
 			reply.sums[i] = sums
 		}
 	}
-	return reply.encode(), s.numberedAs(e)
+	return reply.encode(), s.stillAs(e)
 }
 
 func (s *Syncer) serveKeys(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
@@ -196,7 +205,7 @@ func (s *Syncer) serveKeys(ctx context.Context, from ring.NodeID, body []byte) (
 			break
 		}
 	}
-	return reply.encode(), s.numberedAs(e)
+	return reply.encode(), s.stillAs(e)
 }
 
 func (s *Syncer) serveObjects(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
@@ -266,7 +275,7 @@ func (s *Syncer) serveFetch(ctx context.Context, e *ring.Epochs, from ring.NodeI
 		size += weight
 		reply.found = append(reply.found, f)
 	}
-	return reply.encode(), nil
+	return reply.encode(), s.stillAs(e)
 }
 
 func (s *Syncer) servePush(ctx context.Context, e *ring.Epochs, from ring.NodeID, push []named) ([]byte, error) {
