@@ -148,7 +148,7 @@ func (a *api) writeAbove(ctx context.Context, wr *write, id vclock.WriteID) {
 	if wr.session.Hears == session.AsAsked {
 		return
 	}
-	req := coordinator.GetRequest{Bucket: wr.bucket, Key: wr.key, R: 1, Sloppy: wr.sloppy, LastWriteWins: true, Anyway: true}
+	req := coordinator.GetRequest{Bucket: wr.bucket, Key: wr.key, R: wr.r.word, Sloppy: wr.sloppy, LastWriteWins: true, Anyway: true}
 	req.Seen, req.Hears = wr.session.of(wr.target)
 	res, err := a.deps.KV.Get(ctx, req)
 	if err != nil {
