@@ -96,7 +96,7 @@ func (x *Index) undone(f *os.File) (map[int64]int, error) {
 	}
 	out := make(map[int64]int)
 	for at, tables := range made {
-		gone := true
+		gone := at != manifestStart // the first entry is no change, but all tables that there were when the file was written
 		for _, id := range tables {
 			info, err := os.Stat(table.NewFilename(id, filepath.Dir(f.Name())))
 			// badger empties a file before it removes it.

@@ -12,6 +12,8 @@ import (
 	_ "unsafe" // for go:linkname
 
 	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/pb"
+	"google.golang.org/protobuf/proto"
 )
 
 // syncManifest is how badger syncs its manifest. Its own tests replace it, too.
@@ -106,5 +108,34 @@ func TestManifestWhoseSyncsFailAgainAndAgain(t *testing.T) {
 	}
 	if later, _ := killed(t, dir); later != n {
 		t.Errorf("%d of %d transactions", later, n)
+	}
+}
+
+// badger writes its manifest anew, as one entry, and deletes the tables of the merge because the sync fails. Without that entry, the directory would
+// open as an empty one.
+func TestAManifestThatWasWrittenAnewIsNotTakenBack(t *testing.T) {
+	dir := t.TempDir()
+	x, err := Open(dir, Options{Logger: slog.New(slog.DiscardHandler), Tune: small})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer x.Close(time.Minute)
+	body, err := proto.Marshal(&pb.ManifestChangeSet{Changes: []*pb.ManifestChange{{Id: 7, Op: pb.ManifestChange_CREATE}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	entry := append(emptyEntry(len(body))[:manifestHeader], body...)
+	for want, entries := range [][]byte{entry, append(emptyEntry(0), entry...)} {
+		f, err := os.CreateTemp(t.TempDir(), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		if _, err := f.WriteAt(entries, manifestStart); err != nil {
+			t.Fatal(err)
+		}
+		if undone, err := x.undone(f); err != nil || len(undone) != want {
+			t.Errorf("%d entries are taken back, want %d: %v", len(undone), want, err)
+		}
 	}
 }
