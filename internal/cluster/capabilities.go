@@ -171,20 +171,15 @@ func decodeCapabilities(b []byte) (peers []peerRecord, err error) {
 
 // loadCapabilities adds to the known peers what they can do. An older program that ran on this directory meanwhile left
 // the file alone, but noted restarts of peers: what the file says of a former start is void.
-func (c *Cluster) loadCapabilities() error {
-	raw, err := c.read(keyCapabilities)
-	if err != nil || raw == nil {
-		return err
-	}
-	records, err := decodeCapabilities(raw)
+func (c *Cluster) loadCapabilities() {
+	records, err := readCache(c, keyCapabilities, decodeCapabilities)
 	if err != nil {
 		c.log.Warn("the file of members' capabilities is damaged and ignored; gossip tells them again", "op", "load", "err", err)
-		return nil
+		return
 	}
 	for _, r := range records {
 		if p := c.peers[r.ID]; p != nil && p.Start == r.Start {
 			p.Capabilities = r.Capabilities
 		}
 	}
-	return nil
 }

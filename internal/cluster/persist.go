@@ -160,10 +160,9 @@ func (c *Cluster) load() error {
 	if err := c.loadForce(); err != nil {
 		return err
 	}
-	if err := c.loadPeers(); err != nil {
-		return err
-	}
-	return c.loadCapabilities()
+	c.loadPeers()
+	c.loadCapabilities()
+	return nil
 }
 
 // welcome notes of a directory that has never been used that it may become a member's: it may be made one before it could
@@ -283,18 +282,20 @@ func (c *Cluster) loadEpochs() error {
 	return c.adopt(s)
 }
 
-func (c *Cluster) loadPeers() error {
-	raw, err := c.read(keyPeers)
-	if err != nil {
-		return err
+// readCache returns the records of a file that the node can do without.
+func readCache[T any](c *Cluster, name string, decode func([]byte) ([]T, error)) ([]T, error) {
+	raw, err := c.read(name)
+	if err != nil || raw == nil {
+		return nil, err
 	}
-	if raw == nil {
-		return nil
-	}
-	peers, err := decodePeers(raw)
+	return decode(raw)
+}
+
+func (c *Cluster) loadPeers() {
+	peers, err := readCache(c, keyPeers, decodePeers)
 	if err != nil {
 		c.log.Warn("the file of known peers is damaged and ignored; peers are found again by the seeds", "op", "load", "err", err)
-		return nil
+		return
 	}
 	for _, p := range peers {
 		// Once there is a layout its members are who to look for; strangers that left are forgotten here.
@@ -306,7 +307,6 @@ func (c *Cluster) loadPeers() error {
 			c.peers[p.ID] = &peer{peerRecord: p}
 		}
 	}
-	return nil
 }
 
 // savePeers writes the peers file. Losing it costs time only, so a failure is logged.

@@ -57,3 +57,26 @@ func TestFramesWithoutTheirStartsRefuseNobody(t *testing.T) {
 	ready(t, nodes[2])
 	ready(t, nodes...)
 }
+
+// These files may be lost, so damage of them need not cost the node.
+func TestADamagedCacheDoesNotStopAStart(t *testing.T) {
+	n := start(t, settings(t, 1)[0])
+	ready(t, n)
+	if err := n.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"peers", "capabilities"} {
+		c := n.cfg
+		c.Data = duplicate(t, c.Data)
+		if err := os.Truncate(filepath.Join(c.Data, "state", name), 5); err != nil {
+			t.Fatal(err)
+		}
+		again, err := Start(t.Context(), c, slog.New(slog.DiscardHandler), Deps{})
+		if err == nil {
+			err = again.Stop()
+		}
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

@@ -343,3 +343,17 @@ func TestReadOnlyDirectory(t *testing.T) {
 		t.Errorf("read-only: %v", err)
 	}
 }
+
+// Earlier releases list no state files. One that this release has only read must be missed, too.
+func TestAStateFileOfAnEarlierReleaseIsMissed(t *testing.T) {
+	d, err := OpenDir(t.TempDir(), "test")
+	must(t, err)
+	defer d.Close()
+	must(t, d.Save("vote", []byte("v")))
+	must(t, d.mark(func(m *marker) { m.StateFiles = nil }))
+	_, err = d.Load("vote")
+	must(t, errors.Join(err, os.Remove(filepath.Join(d.Path(), stateName, "vote"))))
+	if _, err := d.Load("vote"); !errors.Is(err, ErrDamaged) {
+		t.Errorf("the file is gone, and Load says %v", err)
+	}
+}

@@ -101,7 +101,7 @@ func (d *Dir) Load(name string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w; %s", ErrDamaged, path, err, putBack)
 	}
-	return data, nil
+	return data, d.list(name) // an earlier release, or a run that was killed, may have saved it
 }
 
 // Save stores data durably under name, a name of 1 to 64 characters of a-z 0-9 . _ -. When it returns without an
@@ -128,7 +128,12 @@ func (d *Dir) Save(name string, data []byte) error {
 	if err := writeFile(filepath.Join(d.path, stateName, name), seal(stateMagic, name, data)); err != nil {
 		return unusable(d.path, fmt.Errorf("state file %s: %w", name, err))
 	}
-	if slices.Contains(d.marker.StateFiles, name) {
+	return d.list(name)
+}
+
+// list notes durably that a state file is there. mu is held.
+func (d *Dir) list(name string) error {
+	if d.closed || slices.Contains(d.marker.StateFiles, name) {
 		return nil
 	}
 	return d.markLocked(func(m *marker) { m.StateFiles = slices.Concat(m.StateFiles, []string{name}) })
