@@ -115,8 +115,12 @@ func (m Minter) Mint(cur Record, w Write) (Minted, error) {
 	stamp := m.stamp(cur.Object, w)
 	dot, own := m.dot(cur, w)
 
+	wrong := m.horizon()
+	if w.Begin != 0 { // what the look did not top must be replaced
+		wrong = min(wrong, w.Begin+m.Limits.Ahead.Milliseconds())
+	}
 	replaced := func(s Sibling) bool {
-		return w.Context.Vector.Covers(s.Dot) || w.LastWriteWins && (s.Stamp <= stamp || s.Stamp.Millis() > m.horizon()) ||
+		return w.Context.Vector.Covers(s.Dot) || w.LastWriteWins && (s.Stamp <= stamp || s.Stamp.Millis() > wrong) ||
 			s.Expired(m.Now-m.Limits.Window.Milliseconds()) // by far, since clocks differ
 	}
 	next := Record{Own: own}

@@ -425,3 +425,18 @@ func TestAnExpiredCopyLeavesTheLaterOneAlone(t *testing.T) {
 		}
 	}
 }
+
+// A value's stamp is too far ahead when a coordinator looks, and no longer when it mints. The write is not above it, so it must replace it.
+func TestAWriteReplacesAStampThatComesNearDuringItsLook(t *testing.T) {
+	a, _, _ := three()
+	a.mint(Write{Value: []byte("wrong"), LastWriteWins: true, Stamp: StampAt(a.now + maxAhead.Milliseconds() + 50)})
+	w := retry(1, "next")
+	w.LastWriteWins = true
+	w = w.After(a.rec.Object, a.now)
+	a.now += 100
+	m := a.minter()
+	m.Limits.Ahead = maxAhead
+	if got, err := m.Mint(a.rec, w); err != nil || len(got.Record.Siblings) != 1 {
+		t.Errorf("the key holds %d values, %v", len(got.Record.Siblings), err)
+	}
+}
