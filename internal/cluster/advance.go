@@ -49,10 +49,11 @@ func (c *Cluster) advance() (changed bool) {
 
 // endedBefore is the epoch before which all have ended: everybody has said that he reads by it, or another node goes by it
 // alone, which proves the same. A member that leaves goes by the second only. Were it to end first, it could be stopped
-// before the others have heard of it what they wait for.
+// before the others have heard of it what they wait for. The first holds once all know the newest epoch: a primary that
+// has not heard of a removal answers the removed member, which may still read by an older epoch.
 func (c *Cluster) endedBefore(s epochState, heardBase uint64) uint64 {
 	base := s.readable(heardBase)
-	if _, stays := s.newest().Member(c.cfg.Self); stays {
+	if _, stays := s.newest().Member(c.cfg.Self); stays && s.settled == s.newest().Epoch {
 		base = max(base, s.reached(syncAck))
 	}
 	return base

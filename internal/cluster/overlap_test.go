@@ -317,3 +317,37 @@ func TestANewMemberReadsByTheLatestEpochThatAnybodyReadsBy(t *testing.T) {
 		}
 	})
 }
+
+// All have said sync_ack but e. Then d and e are cut off, and the others remove e. They must go on writing to the first epoch: e still reads by it, and d
+// answers, since it has not heard of the removal.
+func TestNoEpochEndsByARemovalThatAMemberHasNotHeardOf(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, nodes := w.members(5)
+		w.kill(nodes[4])
+		cfgs[4].State = guardedState{cfgs[4].State, func(name string, data []byte) error {
+			if s, _ := decodeEpochs(data); name == keyEpochs && s.table[cfgs[4].Self].SyncAck == 2 {
+				return errors.New("the disk stalls")
+			}
+			return nil
+		}}
+		nodes[4] = w.start(cfgs[4], addrOf(5))
+		w.awaitVoters(nodes...)
+		_, done := nodes[0].Begin() // so that e is not the last to say sync
+		apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
+		time.Sleep(10 * time.Second)
+		done()
+		near, far := nodes[:3:3], nodes[3:]
+		w.await(time.Minute, "e alone is waited for", func() bool {
+			return slices.Equal(nodes[0].live().behind(syncAck), []ring.NodeID{cfgs[4].Self})
+		})
+		w.apart(near, far)
+		w.awaitDown(near, far...)
+		apply(t, nodes[0], Request{Action: ActionRemove, Node: "e"})
+		time.Sleep(time.Minute)
+		if live := nodes[0].Progress().Live; live[0] != 1 {
+			t.Errorf("the live epochs are %v", live)
+		}
+		w.together()
+		w.awaitEpoch(2*time.Minute, 3, nodes[:4]...)
+	})
+}

@@ -212,6 +212,9 @@ var tested = proofs{
 		"joiner-keeps-hints", "a member that had left keeps a hint that damage of its journal has brought back",
 		"internal/node/epochs.go", "	if joins { // it may", "	if joins && !PLANTED { // it may",
 	}, "internal/node TestALeaverThatIsTakenBackBringsNoHintBack"}, {mutant{
+		"unheard-removal", "an epoch ends without the word of a removed member, although a primary has not heard of the removal",
+		"internal/cluster/advance.go", "stays && s.settled == s.newest().Epoch {", "stays && (PLANTED || s.settled == s.newest().Epoch) {",
+	}, "internal/cluster TestNoEpochEndsByARemovalThatAMemberHasNotHeardOf"}, {mutant{
 		"late-reader", "a node that a late cancellation takes back may read by an epoch that has ended without it",
 		"coordinator/epochs.go", "r.Epoch() == epoch+1)", "r.Epoch() == epoch+1 || PLANTED && r.Epoch() > epoch)",
 	}, "coordinator TestFrozenNodeThatIsNoMemberReadsNothingOld"}, {mutant{
