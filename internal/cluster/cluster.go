@@ -234,7 +234,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 // foundNow founds what can be founded without hearing from anyone: a cluster of one without seeds, or one whose vote
 // is complete.
 func (c *Cluster) foundNow() error {
-	if len(c.cfg.Seeds) == 0 && c.layout == nil {
+	if len(c.cfg.Seeds) == 0 && c.layout == nil && !c.cfg.Replace {
 		return c.foundAlone()
 	}
 	return c.evaluate()

@@ -45,6 +45,7 @@ const (
 	streamTimeout  = 2 * time.Second        // one connection attempt or state exchange
 	leaveTimeout   = 2 * time.Second        // how long Stop tries to say goodbye
 	nameGrace      = 15 * time.Second       // how long another live node may hold this node's name before that is fatal
+	replaceGrace   = 30 * time.Second       // how long a node with --replace waits for members to call before it founds a cluster
 	persistDelay   = time.Second            // peers are written at most this often
 )
 

@@ -143,7 +143,10 @@ func (c *Cluster) considerVote(now time.Time) decision {
 	case c.heardEpoch:
 		c.wait = c.outsider()
 		return decision{}
-	case !c.isListed:
+	case c.cfg.Replace && (c.started.IsZero() || now.Sub(c.started) < replaceGrace):
+		c.wait = fmt.Sprintf("this node is to replace a member (--replace), and has heard of no cluster yet: it founds none in its first %v", replaceGrace)
+		return decision{}
+	case !c.isListed && len(c.cfg.Seeds) > 0:
 		c.wait = fmt.Sprintf("node %q is not named in its own seeds list (%s), so it founds nothing, and it has heard of no cluster yet: to join one, "+
 			"check the addresses of the seeds, the cluster name and the secret; to found one, put %s@host:port into the seeds of every founder",
 			c.cfg.Name, orNone(c.listed), c.cfg.Name)
