@@ -211,7 +211,8 @@ func (m *mover) note(err error) {
 // isAt reports whether the index had the payload of a record at a place when the collection of the segment began. Since then
 // nothing can have come there.
 func (m *mover) isAt(key []byte, at location) (here bool, err error) {
-	if is, ok := m.s.recent.peek(key); ok { // it is what was committed last
+	// Memory may lack a commit that is not acknowledged yet. So only a later place there shows that the record has left this one.
+	if is, ok := m.s.recent.peek(key); ok && (is == at || is.segment > at.segment) {
 		return is == at, nil
 	}
 	defer m.s.recoverRead(&err)

@@ -110,6 +110,9 @@ type removal struct {
 }
 
 func (r *removal) take(st replica.Statement) error {
+	if r.s.drops.has(r.s.partition(st.Key)) {
+		return nil // a pruned record could be written behind its deletion
+	}
 	key := encodeKey(st.Key)
 	l, err := r.s.verify(r.txn.Txn, st.Key, key)
 	switch {
