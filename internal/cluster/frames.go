@@ -163,7 +163,7 @@ func (c *Cluster) KnownToAll() error {
 	}
 	for _, m := range c.layout.Members {
 		p := c.peers[m.ID]
-		if m.ID == c.cfg.Self || p != nil && p.Capabilities&CapHoldRemovals == 0 {
+		if m.ID == c.cfg.Self || p != nil && p.heard && p.Capabilities&CapHoldRemovals == 0 {
 			continue
 		}
 		if p == nil || p.toldStart != p.Start || p.told < c.before {
