@@ -116,7 +116,8 @@ func (m Minter) Mint(cur Record, w Write) (Minted, error) {
 	dot, own := m.dot(cur, w)
 
 	wrong := m.horizon()
-	if w.Begin != 0 { // what the look did not top must be replaced
+	// What the look did not top must be replaced. But long after the look, right stamps are beyond its horizon, too.
+	if w.Begin != 0 && m.Now-w.Begin <= m.Limits.Window.Milliseconds() {
 		wrong = min(wrong, w.Begin+m.Limits.Ahead.Milliseconds())
 	}
 	replaced := func(s Sibling) bool {

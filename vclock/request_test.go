@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sort"
 	"testing"
+	"time"
 )
 
 // retry is a client's request that may reach several coordinators.
@@ -438,5 +439,21 @@ func TestAWriteReplacesAStampThatComesNearDuringItsLook(t *testing.T) {
 	m.Limits.Ahead = maxAhead
 	if got, err := m.Mint(a.rec, w); err != nil || len(got.Record.Siblings) != 1 {
 		t.Errorf("the key holds %d values, %v", len(got.Record.Siblings), err)
+	}
+}
+
+// An attempt is held up for more than a day after its look. What was written since has no wrong stamp, and stays.
+func TestAnAttemptThatIsHeldUpForADayReplacesNothingLater(t *testing.T) {
+	a, _, _ := three()
+	w := retry(1, "late")
+	w.LastWriteWins = true
+	w = w.After(Object{}, a.now)
+	a.now += (25 * time.Hour).Milliseconds()
+	a.mint(Write{Value: []byte("later"), LastWriteWins: true})
+	m := a.minter()
+	m.Limits = DefaultLimits(1 << 20)
+	got, err := m.Mint(a.rec, w)
+	if live := got.Record.Answer(a.now, true).Live; err != nil || string(live[0].Value) != "later" {
+		t.Errorf("the key shows %v, %v", live, err)
 	}
 }
