@@ -1,6 +1,7 @@
 package antientropy
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -479,4 +480,26 @@ func TestLeftoversOfAnEarlierOwnershipDoNotComeBack(t *testing.T) {
 			}
 		})
 	}
+}
+
+// An old owner has missed a write, and its disk is full. The joiner has the write from the others, and cannot hand it on.
+func TestASourceWithAFullDiskHoldsUpNoFilling(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newChange(t, 50, Options{})
+		k := c.keyIn(c.moved[0])
+		c.write(k, 0, "missed")
+		c.adopt(c.joiner, c.moved)
+		c.know(2, c.both(), 0, 1, 2, 3, 4)
+		full := c.nodes[c.old.Primaries(k.Partition)[1][0]-1]
+		full.store.full = errors.New("the disk is full")
+		last := slices.Index(c.nodes, full)
+		for i := range 4 {
+			if _, err := c.once(4, (last+1+i)%4); err != nil {
+				t.Error(err)
+			}
+		}
+		if left := c.filling(c.joiner); len(left) > 0 {
+			t.Errorf("partitions %v are still being filled", left)
+		}
+	})
 }

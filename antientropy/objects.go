@@ -218,8 +218,19 @@ func (x *exchange) give(ctx context.Context, keys []replica.Key, batch []named, 
 			refused++
 		}
 	}
-	if refused == len(batch) {
+	// A copy that is being filled or mended needs only what the peer holds, also if the peer's disk is full.
+	if refused == len(batch) && !x.needsPeer() {
 		return nil, errors.New("the peer could store nothing")
 	}
 	return stale, nil
+}
+
+// needsPeer reports whether some partition of the exchange is being filled or mended here.
+func (x *exchange) needsPeer() bool {
+	for _, pt := range x.parts {
+		if pt.want || pt.marked {
+			return true
+		}
+	}
+	return false
 }

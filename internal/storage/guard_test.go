@@ -138,3 +138,18 @@ func TestFullDisk(t *testing.T) {
 		t.Errorf("%d MiB written without measuring the disk", guardBytes>>20+1)
 	})
 }
+
+// A store that cannot enter a round confirms nothing. Else the others would enter it, and refuse this node's objects.
+func TestAFullDiskConfirmsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var free atomic.Uint64
+		free.Store(10 << 30)
+		s, _ := openTest(t, t.TempDir(), Options{MinFree: 1 << 30, Statfs: func(string) (uint64, uint64, error) { return free.Load(), 100 << 30, nil }})
+		free.Store(1 << 20)
+		time.Sleep(time.Minute)
+		_, err := s.Confirm(t.Context(), 1, false, []replica.Statement{{Key: replica.Key{Partition: 1, Bucket: "b", Key: "k"}}})
+		if !errors.Is(err, ErrFull) {
+			t.Errorf("Confirm says %v", err)
+		}
+	})
+}

@@ -181,9 +181,12 @@ func (s *Store) remembers(o vclock.Object, now int64) bool {
 // holds no record of the key. For both, there must be no hint for the key, of no target. What may have been changed by
 // a failed commit is not confirmed, nor what the index has not yet in a table, which Confirm sees to now and then. All that was confirmed is on the
 // disk, whatever the durability. Errors: ErrKey,
-// ErrTooLarge, ErrRead, ErrCommit (the disk cannot be synced), ErrClosed and the context's.
+// ErrTooLarge, ErrRead, ErrFull, ErrCommit (the disk cannot be synced), ErrClosed and the context's.
 func (s *Store) Confirm(ctx context.Context, p int, primary bool, ks []replica.Statement) (confirmed []bool, err error) {
 	if ks, err = s.stated(p, ks); err != nil {
+		return nil, err
+	}
+	if err := s.guard.check(levelNothing); err != nil { // it could not enter the round, and the others would refuse its objects
 		return nil, err
 	}
 	for range 2 {
