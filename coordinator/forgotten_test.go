@@ -311,3 +311,20 @@ func TestAKeyRemembersRequestsAgainAfterAWrongClock(t *testing.T) {
 		return x
 	})
 }
+
+// All replicas hold v1. The clock of a is two days behind, and is set right between its look for v2 and the mint.
+func TestAClockThatIsSetRightAfterTheLookLosesNoWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		defer w.close()
+		k := newBusyKey(w, true, 0)
+		a, b := k.own[0], k.own[1]
+		k.send(b, k.request(vclock.Context{}))
+		a.ahead = -48 * time.Hour
+		a.minting = func() { a.ahead = 0 }
+		k.send(a, k.request(vclock.Context{}))
+		if live := k.read(b).Live; string(live[0].Value) != "v2" {
+			t.Errorf("v2 is acknowledged, and a quorum shows %q", live[0].Value)
+		}
+	})
+}

@@ -115,13 +115,8 @@ func (m Minter) Mint(cur Record, w Write) (Minted, error) {
 	stamp := m.stamp(cur.Object, w)
 	dot, own := m.dot(cur, w)
 
-	wrong := m.horizon()
-	// What the look did not top must be replaced. But long after the look, right stamps are beyond its horizon, too.
-	if w.Begin != 0 && m.Now-w.Begin <= m.Limits.Window.Milliseconds() {
-		wrong = min(wrong, w.Begin+m.Limits.Ahead.Milliseconds())
-	}
 	replaced := func(s Sibling) bool {
-		return w.Context.Vector.Covers(s.Dot) || w.LastWriteWins && (s.Stamp <= stamp || s.Stamp.Millis() > wrong) ||
+		return w.Context.Vector.Covers(s.Dot) || w.LastWriteWins && (s.Stamp <= stamp || s.Stamp.Millis() > m.horizon()) ||
 			s.Expired(m.Now-m.Limits.Window.Milliseconds()) // by far, since clocks differ
 	}
 	next := Record{Own: own}

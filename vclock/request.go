@@ -38,6 +38,13 @@ func (w Write) After(o Object, begin int64) Write {
 	// for the same request shall decide alike.
 	w.Begin, w.OwnDot = begin, !w.DotTaken(o.Context, begin) && o.Context.requests() < maxRequests
 	w.Stamp = max(StampAt(begin)-1, o.latest(begin+maxAhead.Milliseconds())+1)
+	// What the look did not top must be replaced, whatever the clock says at the minting. So the write names it.
+	if w.LastWriteWins && slices.ContainsFunc(o.Siblings, func(s Sibling) bool { return s.Stamp > w.Stamp }) {
+		found := o.context(begin - RetryWindow.Milliseconds())
+		ids := slices.Concat(w.Context.IDs, found.IDs)
+		slices.SortFunc(ids, WriteID.Compare)
+		w.Context = Context{Vector: w.Context.Vector.Merge(found.Vector), Stamp: max(w.Context.Stamp, w.Stamp-1), IDs: slices.Compact(ids)}
+	}
 	return w
 }
 

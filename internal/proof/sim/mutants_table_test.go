@@ -74,7 +74,7 @@ var mutants = []mutant{
 		"vclock/mint.go", "return w.Context.Vector.Covers(s.Dot) ||", "return w.Context.Vector.Covers(s.Dot) && (!PLANTED || len(cur.Siblings) < 2) ||",
 	}, {
 		"mint-covers-all", "a write with a context replaces also what its client has not read",
-		"vclock/mint.go", "(s.Stamp <= stamp || s.Stamp.Millis() > wrong)", "(s.Stamp <= stamp || s.Stamp.Millis() > wrong) || PLANTED && !w.Context.IsZero()",
+		"vclock/mint.go", "(s.Stamp <= stamp || s.Stamp.Millis() > m.horizon())", "(s.Stamp <= stamp || s.Stamp.Millis() > m.horizon()) || PLANTED && !w.Context.IsZero()",
 	}, {
 		"lww-shows-all", "an lww bucket shows two siblings",
 		"vclock/answer.go", "if lastWriteWins && len(shown) > 1 {", "if lastWriteWins && len(shown) > 1 && (!PLANTED || len(shown) > 2) {",
