@@ -216,6 +216,7 @@ func (x *exchange) give(ctx context.Context, keys []replica.Key, batch []named, 
 		default:
 			x.moved.Left++
 			refused++
+			x.refused = true
 		}
 	}
 	// A copy that is being filled or mended needs only what the peer holds, also if the peer's disk is full.

@@ -235,7 +235,7 @@ func (s *Syncer) runScheduled(st *peerState) {
 		st.due = now.Add(s.jitter(s.opt.Interval))
 	}
 	st.running, st.later = false, err == nil && x.later > 0
-	st.whole = st.whole || err == nil && x.notReady+x.later == 0 && !began.Before(st.since)
+	st.whole = st.whole || err == nil && x.notReady+x.later == 0 && !x.refused && !began.Before(st.since)
 	if x.claimed {
 		s.hastenLater(st, now)
 	}
