@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/dunlindb/dunlin/antientropy"
 	"github.com/dunlindb/dunlin/internal/transport"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -59,6 +60,16 @@ func (n *Node) catchUp(ctx context.Context, p int, round uint64) error {
 func (n *Node) unlessOlder(h transport.Handler) transport.Handler {
 	return func(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 		if err := n.verified.mayBeOlder(); err != nil {
+			return nil, err
+		}
+		return h(ctx, from, body)
+	}
+}
+
+// unlessRefusing keeps exchanges from bringing objects while this node takes no write.
+func (n *Node) unlessRefusing(h antientropy.Handler) antientropy.Handler {
+	return func(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+		if err := n.verified.refusal(); err != nil {
 			return nil, err
 		}
 		return h(ctx, from, body)

@@ -306,6 +306,7 @@ func rpcAddr(host, listen string) string {
 func (n *Node) self() ring.NodeID { return n.dir.Identity().Node }
 
 func (n *Node) joinProtocols() (err error) {
+	n.verified.lostRounds = n.store.MayHaveLostRounds
 	var hlc vclock.HLC
 	now := n.deps.Now
 	if now == nil {
@@ -389,6 +390,9 @@ func (n *Node) route() {
 		n.transport.HandleFast(endpoint, transport.FastHandler(e))
 	}
 	for endpoint, h := range n.syncer.Handlers() {
+		if endpoint == antientropy.EndpointObjects {
+			h = n.unlessRefusing(h)
+		}
 		n.transport.Handle(endpoint, n.unlessOlder(transport.Handler(h)))
 	}
 	for endpoint, h := range n.reaper.Handlers() {

@@ -38,6 +38,8 @@ type verification struct {
 
 	stopped func() bool // the cluster has stopped this process for good; nil: never
 	inDoubt func() bool // this node takes members for copies, and may be the one that is to be emptied; nil: never
+	// lostRounds: the store may be in earlier reap rounds than it had entered; nil: never.
+	lostRounds func() bool
 }
 
 func (v *verification) err() error {
@@ -62,10 +64,14 @@ func (v *verification) outOfService() error {
 	return nil
 }
 
-// refusal is why this node takes no write: it is out of service, and what it holds is to be wiped.
+// refusal is why this node takes no write: it is out of service, and what it holds is to be wiped. Or it has
+// just started with a damaged journal, and would take what was read before a reap round.
 func (v *verification) refusal() error {
 	if err := v.outOfService(); err != nil {
 		return fmt.Errorf("%w: %v", coordinator.ErrCorrupt, err)
+	}
+	if !v.done.Load() && v.lostRounds != nil && v.lostRounds() {
+		return fmt.Errorf("%w: the reap rounds that the journal may have lost are not known yet", coordinator.ErrCorrupt)
 	}
 	return nil
 }
