@@ -518,6 +518,9 @@ func (c *Cluster) joined(now, s epochState) (*epochState, error) {
 		if !s.member(c.cfg.Self) || !newcomer { // of an older one: its joining was taken back, and others wait for it
 			return nil, nil // not, or not yet, a member; or one that lost its files
 		}
+		if s.newest().IsRemoved(c.cfg.Self) { // by force perhaps, and nobody may use that before all who are left have stored it
+			return nil, nil
+		}
 		// The epoch before a join lives until the new member is filled.
 		if _, filled := s.layouts[0].Member(c.cfg.Self); filled && !voted {
 			return nil, c.rolledBack(0, s.layouts[0].Epoch)
