@@ -117,7 +117,12 @@ func (r receiver) Merge(ctx context.Context, k replica.Key, o vclock.Object, opt
 
 // MarkBehind implements hinted.Receiver.
 func (r receiver) MarkBehind(ctx context.Context, partitions []int) error {
-	return r.SetMark(ctx, r.alsoOwn(partitions), replica.MarkBehind)
+	for { // buckets may get partitions of their own while the marks wait for their turn
+		numbered := r.Numbered()
+		if err := r.SetMark(ctx, r.alsoOwn(partitions), replica.MarkBehind); err != nil || r.Numbered() == numbered {
+			return err
+		}
+	}
 }
 
 // alsoOwn adds the partitions that single buckets have in the same slices, as far as this node holds them: who tells may
