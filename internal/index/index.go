@@ -37,6 +37,9 @@ type Index struct {
 	opened atomic.Bool
 	failed func(error) // see Options
 
+	committing   sync.RWMutex // held shared by commits
+	commitFailed atomic.Bool
+
 	closing sync.Once
 	closed  chan struct{}
 	failure error // of closing
@@ -47,7 +50,7 @@ type Options struct {
 	Logger *slog.Logger
 	// Paused is told for how long a compaction has waited so that requests get the processors. nil: none waits.
 	Paused func(time.Duration)
-	// Failed is told when the disk failed a change of the tables, on a goroutine of the index. The index goes on, but is to be opened anew before
+	// Failed is told when the disk failed a change of the tables, or a commit of Flush, on any goroutine. The index goes on, but is to be opened anew before
 	// long. nil: nobody is told.
 	Failed func(error)
 	// Tune, for tests and benchmarks, changes the settings.

@@ -92,7 +92,11 @@ func (x *Index) update(fn func(Txn) error) error {
 	if err := fn(t); err != nil {
 		return err
 	}
-	return t.Commit()
+	err := t.Commit()
+	if err != nil {
+		x.failed(err) // the next commit may end the process
+	}
+	return err
 }
 
 // LogBytes is what the logs of memtables in a directory take, which are sparse.

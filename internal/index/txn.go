@@ -15,7 +15,10 @@ var (
 
 // Txn is a snapshot of the index. It shows all that was committed before it began, and may be read by several goroutines. One from Begin
 // takes changes, too, and shows them; it is for one goroutine.
-type Txn struct{ txn *badger.Txn }
+type Txn struct {
+	txn *badger.Txn
+	of  *Index
+}
 
 // Entry is what the index has of a key.
 type Entry struct {
@@ -24,10 +27,10 @@ type Entry struct {
 }
 
 // Snapshot begins a transaction that only reads. It waits for commits that are under way. Discard it.
-func (x *Index) Snapshot() Txn { return Txn{x.db.NewTransaction(false)} }
+func (x *Index) Snapshot() Txn { return Txn{x.db.NewTransaction(false), x} }
 
 // Begin begins a transaction that changes something. Discard it, also after Commit.
-func (x *Index) Begin() Txn { return Txn{x.db.NewTransaction(true)} }
+func (x *Index) Begin() Txn { return Txn{x.db.NewTransaction(true), x} }
 
 // Version is that of the latest commit that the transaction shows.
 func (t Txn) Version() uint64 { return t.txn.ReadTs() }
@@ -60,7 +63,22 @@ func (t Txn) Set(key, value []byte) error { return t.txn.Set(key, value) }
 func (t Txn) Delete(key []byte) error { return t.txn.Delete(key) }
 
 // Commit makes the changes visible to transactions that begin later. After an error they may be visible, too.
-func (t Txn) Commit() error { return t.txn.Commit() }
+func (t Txn) Commit() error {
+	t.of.committing.RLock()
+	defer t.of.committing.RUnlock()
+	err := t.txn.Commit()
+	if err != nil {
+		t.of.commitFailed.Store(true)
+	}
+	return err
+}
+
+// CommitFailed reports whether a commit has failed. Then badger may have no memtable, and panic at every read. It waits for commits that are under way.
+func (x *Index) CommitFailed() bool {
+	x.committing.Lock()
+	defer x.committing.Unlock()
+	return x.commitFailed.Load()
+}
 
 // Discard ends the transaction. It may be called again.
 func (t Txn) Discard() { t.txn.Discard() }

@@ -386,7 +386,7 @@ func (s *Store) opened() error {
 // because it has no memory; that says nothing about the record.
 func (s *Store) recoverRead(err *error) {
 	if r := recover(); r != nil {
-		if s.Healthy() != nil {
+		if s.Healthy() != nil || s.index.CommitFailed() {
 			*err = fmt.Errorf("%w: the index panicked: %v", ErrRead, r)
 			return
 		}
