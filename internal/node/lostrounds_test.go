@@ -91,3 +91,50 @@ func repairOf(t *testing.T, n *Node, i int) []byte {
 	got.Record.Object.Encode(e)
 	return e.Copy()
 }
+
+// As TestALateRepairMeetsNoLostRound, but the target meets only half of the members. One that knows the round answers all the time.
+func TestLostRoundsAreAskedOfAMinority(t *testing.T) {
+	t.Parallel()
+	var nodes []*Node
+	cfg := settings(t, 4)
+	for i := range cfg {
+		cfg[i].Partitions, cfg[i].N = 8, 4
+		nodes = append(nodes, start(t, cfg[i]))
+	}
+	ready(t, nodes...)
+	if status, b := do(t, "PUT", fmt.Sprintf("http://%s/kv/b/k1?w=4", nodes[0].Addr()), []byte("was deleted")); status != 204 {
+		t.Fatal(status, string(b))
+	}
+	k, target := keyOf(nodes[0], 1), nodes[2].self()
+	repair := repairOf(t, nodes[0], 1)
+	if status, b := do(t, "DELETE", fmt.Sprintf("http://%s/kv/b/k1?w=4", nodes[0].Addr()), nil); status != 204 {
+		t.Fatal(status, string(b))
+	}
+	reap(t, nodes, k)
+	if status, b := do(t, "PUT", fmt.Sprintf("http://%s/kv/b/k2?w=4", nodes[0].Addr()), []byte("a later frame")); status != 204 {
+		t.Fatal(status, string(b))
+	}
+	image := filepath.Join(t.TempDir(), "image")
+	if err := os.CopyFS(image, os.DirFS(cfg[2].Data)); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range nodes[1:] {
+		if err := n.Stop(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := damage(image, []byte("DLRD")); err != nil {
+		t.Fatal(err)
+	}
+	cfg[2].Data = image
+	n := start(t, cfg[2])
+	ready(t, n)
+	t.Log("ready in round", n.store.Round(k.Partition), "and the member that answers is in", nodes[0].store.Round(k.Partition))
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	_, err := nodes[0].transport.Call(ctx, target, coordinator.EndpointMerge, repair)
+	t.Log("the repair:", err)
+	if got, err := n.store.Get(k); err != nil || got.Found {
+		t.Errorf("the deleted value is back: %v %v", got.Found, err)
+	}
+}

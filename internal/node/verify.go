@@ -116,7 +116,7 @@ func (n *Node) verify(ctx context.Context) {
 	}
 	n.learn(life) // the time to meet others may be over, although some of them answer
 	pause := verifyPause
-	for err := n.enterLostRounds(ctx); err != nil && life.Err() == nil; err = n.enterLostRounds(life) { // others have just been started, too
+	for err := n.enterLostRounds(life); err != nil && life.Err() == nil; err = n.enterLostRounds(life) { // others have just been started, too
 		if ctx.Err() != nil && pause == verifyPause {
 			n.log.Warn("the journal is damaged, and the reap rounds that it may have lost are not known yet", "op", "open", "err", err)
 			n.verified.done.Store(true)
