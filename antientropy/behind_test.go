@@ -1,6 +1,7 @@
 package antientropy
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 // A node has missed a write while it was down, and comes back with a full disk. It stays behind, also for a node that mends a partition.
@@ -36,4 +38,33 @@ func TestANodeThatCanStoreNothingStaysBehind(t *testing.T) {
 			})
 		})
 	}
+}
+
+// tombstonesOnly is a store whose disk has room for tombstones, and for no values.
+type tombstonesOnly struct{ Replica }
+
+func (s tombstonesOnly) Merge(ctx context.Context, k replica.Key, o vclock.Object, opt replica.MergeOptions) error {
+	if o.Answer(0, false).Found() {
+		return errors.New("the disk is full")
+	}
+	return s.Replica.Merge(ctx, k, o, opt)
+}
+
+// A node has missed a write and a delete, and starts with a disk that takes only the delete. With two nodes, one exchange decides.
+func TestANodeThatStoresOnlySomeCountsItselfBehind(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, worldOptions{nodes: 2, n: 2, idle: true})
+		full, other := w.nodes[0], w.nodes[1]
+		full.s.deps.Local = tombstonesOnly{full.s.deps.Local}
+		other.store.write(w.key(1), "missed", true, false)
+		other.store.write(w.key(2), "", true, true)
+		w.start()
+		time.Sleep(time.Minute)
+		if c, _ := full.store.Get(w.key(1)); !c.Object.IsZero() {
+			t.Fatal("the full node has stored the write")
+		}
+		if !slices.Contains(full.s.Behind(), full.id) {
+			t.Errorf("the node lacks the write, and does not count itself as behind; the other one names %v", other.s.Behind())
+		}
+	})
 }

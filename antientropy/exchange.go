@@ -73,7 +73,7 @@ type exchange struct {
 	notReady int
 	later    int  // partitions that another exchange fills just now
 	claimed  bool // it has kept some from others
-	refused  bool // the peer could not store something that it lacks
+	refused  bool // one side could not store something that it lacks
 	doubtful []int
 	parts    map[int]*part
 	wants    []want

@@ -128,6 +128,7 @@ func (x *exchange) take(ctx context.Context, asked []want, got []found) (stale [
 			stale = append(stale, *of[i])
 		default:
 			x.left(of[i].part)
+			x.refused = true
 			failed++
 			first = err
 		}
