@@ -50,7 +50,9 @@ type opJSON struct {
 }
 
 // Batch are the parameters that apply to each operation of a batch. They have no
-// conditions; what is about one key or value stands in its Op.
+// conditions; what is about one key or value stands in its Op. In a batch with
+// gets, Read applies to the writes, too: each reads R replicas to recognise a
+// repetition. So a repeated write may have a second effect unless R + W > N.
 type Batch struct {
 	Read  Read
 	Write Write
