@@ -102,7 +102,7 @@ type Minted struct {
 }
 
 // Mint applies w to the local copy cur: it mints the next dot and supersedes what the write's context covers, and what has expired long
-// ago (in a last-write-wins bucket: all of cur but what is later than Write.Stamp). The caller must do this atomically against the
+// ago (in a last-write-wins bucket: all of cur but what is later than Write.Stamp, which hides others even when it has expired). The caller must do this atomically against the
 // copy, in one step with storing the result.
 func (m Minter) Mint(cur Record, w Write) (Minted, error) {
 	known, err := w.AppliedTo(cur.Object, m.Now-m.Limits.Window.Milliseconds())
@@ -117,7 +117,7 @@ func (m Minter) Mint(cur Record, w Write) (Minted, error) {
 
 	replaced := func(s Sibling) bool {
 		return w.Context.Vector.Covers(s.Dot) || w.LastWriteWins && (s.Stamp <= stamp || s.Stamp.Millis() > m.horizon()) ||
-			s.Expired(m.Now-m.Limits.Window.Milliseconds()) // by far, since clocks differ
+			!w.LastWriteWins && s.Expired(m.Now-m.Limits.Window.Milliseconds()) // by far, since clocks differ
 	}
 	next := Record{Own: own}
 	next.Context = cur.Context.Merge(w.Context.Vector).With(dot)

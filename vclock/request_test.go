@@ -457,3 +457,22 @@ func TestAnAttemptThatIsHeldUpForADayReplacesNothingLater(t *testing.T) {
 		t.Errorf("the key shows %v, %v", live, err)
 	}
 }
+
+// A late write meets two later values. The winner has expired long ago, and must go on hiding the other one.
+func TestALateWriteKeepsAnExpiredWinner(t *testing.T) {
+	a, b, _ := three()
+	late := retry(1, "late")
+	late.LastWriteWins = true
+	late = late.After(Object{}, a.now)
+	a.mint(Write{Value: []byte("hidden"), LastWriteWins: true})
+	b.now += 10
+	b.mint(Write{Value: []byte("winner"), LastWriteWins: true, Expiry: b.now + 1000})
+	a.absorb(b.rec.Object)
+	a.now += 2 * RetryWindow.Milliseconds()
+	m := a.minter()
+	m.Limits = DefaultLimits(1 << 20)
+	got, err := m.Mint(a.rec, late)
+	if live := got.Record.Answer(a.now, true).Live; err != nil || len(live) > 0 {
+		t.Errorf("the key shows %v, %v", live, err)
+	}
+}
