@@ -153,7 +153,9 @@ func (d *Dir) identify(cluster string) error {
 		return fmt.Errorf("%w: %s belongs to cluster %q, this node is configured for %q; correct the cluster's name or use another directory",
 			ErrOtherCluster, d.path, m.Cluster, cluster)
 	}
-	if err := makeDir(filepath.Join(d.path, stateName)); err != nil {
+	// A run that was killed may have left a file there whose name is not on the disk yet. Load is about to list it.
+	state := filepath.Join(d.path, stateName)
+	if err := errors.Join(makeDir(state), syncPath(state)); err != nil {
 		return unusable(d.path, err)
 	}
 	d.marker, d.ident = m, m.identity()

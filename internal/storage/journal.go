@@ -115,6 +115,7 @@ type journal struct {
 	next   uint64     // number of the next frame
 	told   position   // what the index was last told of it
 	zeroed int64      // up to where at has blocks
+	failed error      // of a commit whose frame was written. That frame stays the last one, which the next start writes again
 
 	syncing   sync.Mutex    // taken before mu
 	syncErr   error         // of syncAll, under syncing
@@ -245,9 +246,17 @@ func (g *segment) header(first uint64) []byte {
 
 // commit writes the change to the journal, and then to the index. So nobody reads what the end of the process, or with Fsync a
 // power cut, takes back.
-func (j *journal) commit(u *update) error {
+func (j *journal) commit(u *update) (err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	if j.failed != nil {
+		return j.failed
+	}
+	defer func() {
+		if !isNotWritten(err) {
+			j.failed = err
+		}
+	}()
 	if full := j.at.end.Load(); full >= segmentSize {
 		// Where that fails, as without a free file descriptor, the present segment goes on.
 		if err := j.begin(j.at.id + 1); err != nil && full >= segmentMost {
