@@ -330,8 +330,8 @@ func (n *testNode) List(_ context.Context, q ListQuery) (out []ListEntry, more b
 		if k.Bucket != q.Bucket || !strings.HasPrefix(k.Key, q.Prefix) || k.Key <= q.After || !slices.ContainsFunc(q.Partitions, func(p int) bool { return p%n.w.ring.Q() == k.Partition }) {
 			continue
 		}
-		e := ListEntry{Key: k.Key, Digest: r.Digest(k.Bucket, k.Key), Damaged: n.corrupt[k] || n.incomplete[k], All: replica.Life{Deleted: len(r.Answer(0, false).Live) == 0}}
-		e.Winner.Deleted = len(r.Answer(0, true).Live) == 0
+		e := ListEntry{Key: k.Key, Digest: r.Digest(k.Bucket, k.Key), Damaged: n.corrupt[k] || n.incomplete[k], All: lifeOf(r.Answer(0, false))}
+		e.Winner = lifeOf(r.Answer(0, true))
 		out = append(out, e)
 	}
 	slices.SortFunc(out, func(a, b ListEntry) int { return strings.Compare(a.Key, b.Key) })
@@ -546,4 +546,15 @@ func (w *world) hinted(target *testNode, key string) (n int) {
 		x.mu.Unlock()
 	}
 	return n
+}
+
+func lifeOf(a vclock.Answer) replica.Life {
+	l := replica.Life{Deleted: !a.Found()}
+	for _, s := range a.Live {
+		if s.Expiry == 0 {
+			return replica.Life{}
+		}
+		l.Expiry = max(l.Expiry, s.Expiry)
+	}
+	return l
 }
