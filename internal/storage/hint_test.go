@@ -5,8 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"os"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -509,4 +513,42 @@ func FuzzHintKey(f *testing.F) {
 			t.Fatalf("%x is %v %v", b, target, k)
 		}
 	})
+}
+
+// failingReads is a disk whose reads fail for a while.
+type failingReads struct {
+	segmentFile
+	on *atomic.Bool
+}
+
+func (f failingReads) ReadAt(b []byte, offset int64) (int, error) {
+	if f.on.Load() {
+		return 0, &os.PathError{Op: "read", Path: f.Name(), Err: syscall.EIO}
+	}
+	return f.segmentFile.ReadAt(b, offset)
+}
+
+// A hint whose value is damaged was counted by its header. When it goes, as much must be taken off.
+func TestADamagedHintIsCountedOff(t *testing.T) {
+	now := atomic.Int64{}
+	now.Store(time.Now().UnixMilli())
+	s, _ := openTest(t, t.TempDir(), Options{Partitions: 4, Now: func() time.Time { return time.UnixMilli(now.Load()) }})
+	<-s.forest.built
+	var failing atomic.Bool
+	s.journal.at.file = failingReads{s.journal.at.file, &failing}
+	target := ring.NodeID{9}
+	large, small := replica.Key{Partition: 1, Bucket: "b", Key: "large"}, replica.Key{Partition: 1, Bucket: "b", Key: "small"}
+	_, err := s.PutHint(t.Context(), target, large, peerObject(7, 1, strings.Repeat("v", 500_000)), 0)
+	must(t, err)
+	now.Add(time.Hour.Milliseconds())
+	_, err = s.PutHint(t.Context(), target, small, peerObject(7, 1, "v"), 0)
+	must(t, err)
+	failing.Store(true)
+	if deleted, err := s.DeleteHint(t.Context(), target, large, vclock.Digest{}); err != nil || !deleted {
+		t.Fatal(deleted, err)
+	}
+	got := s.HintTargets()[0]
+	if age := time.UnixMilli(now.Load()).Sub(got.Oldest); got.Bytes > 1000 || age > 17*time.Second {
+		t.Errorf("%d new hint of one byte counts for %d bytes, and is %v old", got.Hints, got.Bytes, age)
+	}
 }

@@ -13,8 +13,9 @@ import (
 func (e *entry) openHint(target ring.NodeID, l loaded) {
 	e.hint, e.target, e.incomplete = true, target, false
 	switch {
-	case e.corrupt:
-		e.was.bytes = int64(len(e.key) + len(l.value))
+	case e.corrupt: // its header may be whole, and it was counted by that
+		e.was = hintTally(e.key, l.value)
+		e.was.corrupt = true
 	case l.found:
 		e.since = hintSince(l.record.Own)
 		e.was = tally{found: true, bytes: hintBytes(e.key, l.header.size), since: e.since}
