@@ -16,7 +16,8 @@
 // and repeats those that failed for a passing reason (503, 504, a broken
 // connection) at the next one until the context ends or the tries are used up.
 // A write is only repeated under an Idempotency-Key, which the client makes
-// once per Put, Create and Delete, so that a repetition has no second effect.
+// once per Put, Create and Delete, so that a repetition has no second effect
+// while the key remembers the request: for an hour, or 64 later requests.
 //
 // The package knows HTTP only: nothing of rings, clocks or membership, and a
 // context is opaque to it. A Client is safe for concurrent use and owns no

@@ -44,7 +44,8 @@ type Write struct {
 	IfNoneMatch string // an ETag or *; checked, not atomic
 
 	// IdempotencyKey names this write, so that the same one sent again has no
-	// second effect. Empty: the client makes one for each call.
+	// second effect while the key remembers it. Empty: the client makes one for
+	// each call.
 	IdempotencyKey string
 }
 

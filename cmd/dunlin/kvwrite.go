@@ -21,7 +21,7 @@ type writing struct {
 	DW      string `name:"dw" placeholder:"0..W" help:"Of those, how many must have it on disk."`
 	PW      string `name:"pw" placeholder:"0..N" help:"Of those, how many must be primaries."`
 	Context string `placeholder:"TOKEN" help:"Replace exactly what was read with this context."`
-	ID      string `name:"idempotency-key" placeholder:"TEXT" help:"Name of this write: sent again within an hour it has no second effect."`
+	ID      string `name:"idempotency-key" placeholder:"TEXT" help:"Name of this write: sent again within an hour, and before 64 later writes of the key, it has no second effect."`
 }
 
 func (o writing) options(t target) client.Write {

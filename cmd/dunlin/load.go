@@ -42,8 +42,8 @@ table with the header key,value (separated by commas, semicolons or tabs). The t
 The writes are spread over all --url, or over all live members.
 
 Progress is saved every second and when interrupted; the same command goes on where it stopped. A record that is
-sent again carries the same Idempotency-Key, so that within an hour it has no second effect. A load into another
-cluster or bucket begins at the first record.
+sent again carries the same Idempotency-Key, so that it has no second effect while its key remembers that. A load
+into another cluster or bucket begins at the first record.
 
 A key that holds the record's value already is left as it is. Where a key holds another value, the new one stays
 beside it (siblings), unless the bucket says otherwise.
