@@ -552,3 +552,30 @@ func TestADamagedHintIsCountedOff(t *testing.T) {
 		t.Errorf("%d new hint of one byte counts for %d bytes, and is %v old", got.Hints, got.Bytes, age)
 	}
 }
+
+// A node's only hint is there all the time while later writes are merged into it.
+func TestTheOnlyHintIsFoundWhileItIsWritten(t *testing.T) {
+	s := openMemory(t, Options{Partitions: 4})
+	target, k := ring.NodeID{9}, replica.Key{Partition: 1, Bucket: "b", Key: "k"}
+	putHint(t, s, target, k, peerObject(7, 1, "v"))
+	var stop atomic.Bool
+	var reads, missed int
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for !stop.Load() {
+			if _, found, _, err := s.HintsOf(k); err == nil && !found {
+				missed++
+			}
+			reads++
+		}
+	}()
+	for n := uint64(2); n < 5000; n++ {
+		putHint(t, s, target, k, peerObject(7, n, "v"))
+	}
+	stop.Store(true)
+	<-done
+	if missed > 0 {
+		t.Errorf("%d of %d reads found no hint", missed, reads)
+	}
+}

@@ -72,8 +72,8 @@ func (t *hintTable) settle(target ring.NodeID, p hintPart, was, is tally, reserv
 	defer t.mu.Unlock()
 	c := t.counts(target)
 	c.reserved -= reserved
+	t.count(c, p, is, 1) // first: readers look at held without the lock
 	t.count(c, p, was, -1)
-	t.count(c, p, is, 1)
 	t.tidy(target, c)
 }
 
