@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -375,5 +376,28 @@ func TestLeafGolden(t *testing.T) {
 	a, b := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, replica.Key{Partition: 2, Bucket: "b", Key: "k"}
 	if leafOf(encodeKey(a)) != leafOf(encodeKey(b)) {
 		t.Error("the leaf depends on the partition")
+	}
+}
+
+// A value that could not be read during a recount does not pass for absent in the sums.
+func TestSumsAfterAPassingReadError(t *testing.T) {
+	s, _ := openTest(t, t.TempDir(), Options{Partitions: 4})
+	<-s.forest.built
+	var failing atomic.Bool
+	s.journal.at.file = failingReads{s.journal.at.file, &failing}
+	k, o := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, peerObject(7, 1, strings.Repeat("v", 1000))
+	_, err := s.Merge(t.Context(), k, o, replica.MergeOptions{Cold: true})
+	must(t, err)
+	failing.Store(true)
+	_, err = s.Recount(t.Context(), 1)
+	must(t, err)
+	failing.Store(false)
+	_, err = s.Merge(t.Context(), k, o, replica.MergeOptions{Heal: true})
+	must(t, err)
+	if !get(t, s, k).Found {
+		t.Fatal("not found")
+	}
+	if got, ready := s.Root(1); ready && got == (replica.Sum{}) {
+		t.Error("the root is that of an empty partition")
 	}
 }

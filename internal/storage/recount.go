@@ -69,13 +69,14 @@ func (c *census) add(sums map[int]*[replica.Leaves]sum, key []byte) error {
 	if err != nil {
 		return readError(err)
 	}
-	switch is := c.tally(key, e.Value); {
-	case is.corrupt:
+	is := c.tally(key, e.Value)
+	if is.corrupt {
 		c.corrupt++
 		if p := c.g.partition(key); c.s.recent.forget(key) && c.s.forest.tree(p) != nil {
 			c.s.forest.markDirty(p) // a write that went by what was kept may have taken off what is not counted here
 		}
-	case is.sum != (sum{}):
+	}
+	if is.sum != (sum{}) {
 		p := c.g.partition(key)
 		if sums[p] == nil {
 			sums[p] = new([replica.Leaves]sum)
@@ -94,14 +95,14 @@ func (c *census) tally(key, value []byte) tally {
 	}
 	if c.fills {
 		if x, ok := extentOf(key, value); ok && !c.s.journal.count(x.location, x.size) {
-			return corruptTally // its segment is lost
+			return h.unreadable() // its segment is lost
 		}
 		if !h.incomplete && c.s.recent.fill(key, h, payload) {
 			c.kept++
 		}
 	}
 	if c.deep && h.journaled && c.damaged(key) {
-		return corruptTally
+		return h.unreadable()
 	}
 	return h.tally()
 }

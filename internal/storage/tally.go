@@ -42,6 +42,13 @@ func (h header) tally() tally {
 	return tally{found: true, sum: sumOf(h.digest)}
 }
 
+// unreadable is what a record counts for whose value cannot be read: twice its digest. So its leaf equals neither that of a peer which has the
+// record nor that of one which lacks it, and exchanges look at the key.
+func (h header) unreadable() tally {
+	once := h.tally().sum
+	return tally{found: true, corrupt: true, sum: once.add(once)}
+}
+
 // tally is what the entry counts for once it is committed.
 func (e *entry) tally() tally {
 	if e.rec.IsZero() && !e.incomplete {
