@@ -51,6 +51,9 @@ func (s *strike) wiped(then func(m *member)) {
 	if m == nil {
 		return
 	}
+	s.w.mu.Lock()
+	s.w.replaces["remove/"+id] = "replace/" + m.name
+	s.w.mu.Unlock()
 	if then != nil {
 		then(m)
 	}

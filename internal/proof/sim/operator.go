@@ -55,7 +55,7 @@ func (w *world) told(change, body string) (epoch uint64) {
 	if strings.Contains(change, "force=true") { // what those that were lost decided by themselves is gone with them
 		maps.DeleteFunc(w.won, func(epoch uint64, _ string) bool { return epoch >= doc.Epoch })
 	}
-	if other := w.won[doc.Epoch]; other != "" && !sameChange(other, change) {
+	if other := w.won[doc.Epoch]; other != "" && !sameChange(other, change) && w.replaces[other] != change && w.replaces[change] != other {
 		w.breach(fmt.Errorf("epoch %d was told to be %s, and %s", doc.Epoch, change, other))
 	}
 	w.won[doc.Epoch] = change
