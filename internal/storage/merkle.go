@@ -42,7 +42,7 @@ func (s sum) bytes() (b replica.Sum) {
 func leafOf(object []byte) int { return int(xxhash.Sum64(object[3:]) >> 56) }
 
 // tree is the Merkle tree of a partition, of two levels: leaves and their sum. A record counts with its digest; one
-// that is corrupt or incomplete does not count, so that the tree differs from the peers' until it is healed.
+// that is corrupt or incomplete counts otherwise, so that the tree differs from the peers' until it is healed.
 type tree struct {
 	mu     sync.Mutex
 	leaves *[replica.Leaves]sum // nil: all zero

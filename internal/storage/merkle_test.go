@@ -45,10 +45,13 @@ func checkSums(tb testing.TB, s *Store) {
 				return err
 			}
 			st, err := s.Get(k)
-			if errors.Is(err, ErrCorrupt) || st.Incomplete {
+			if errors.Is(err, ErrCorrupt) {
 				return nil
 			}
 			d := sumOf(st.Record.Digest(k.Bucket, k.Key))
+			if st.Incomplete {
+				d = header{incomplete: true, digest: st.Digest}.tally().sum
+			}
 			want[leafOf(key)] = want[leafOf(key)].add(d)
 			root = root.add(d)
 			return nil
@@ -271,8 +274,8 @@ func TestRecountFindsWhatDiffers(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkSums(t, s)
-	if root, _ := s.Root(1); root != (replica.Sum{}) {
-		t.Errorf("an incomplete record counts: %x", root)
+	if root, _ := s.Root(1); root == (replica.Sum{}) {
+		t.Error("an incomplete record passes for absent")
 	}
 	if _, err := s.Merge(t.Context(), other, peerObject(7, 1, "healed"), replica.MergeOptions{Heal: true}); err != nil {
 		t.Fatal(err)

@@ -294,7 +294,7 @@ func (r *replay) salvageEnd() error {
 
 // salvage tells the index the records of a damaged frame, which is somewhere between two offsets, up to the first record that does not prove
 // itself: behind that, a value of a client could look like a record. A record of which only the value is damaged becomes an incomplete
-// one, which the sums do not count: so exchanges find it, though nobody reads it.
+// one, which counts otherwise in the sums: so exchanges find it, though nobody reads it.
 func (r *replay) salvage(g *segment, from, to int64) error {
 	if from >= to { // frames are missing, and nothing is left of them
 		return nil

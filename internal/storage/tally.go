@@ -36,8 +36,9 @@ func recordTally(key, value []byte) tally {
 }
 
 func (h header) tally() tally {
-	if h.incomplete {
-		return tally{found: true}
+	if h.incomplete { // neither as a whole record, nor as none: it may hold an acknowledged write
+		once := sumOf(h.digest)
+		return tally{found: true, sum: once.add(once).add(sum{lo: 1})}
 	}
 	return tally{found: true, sum: sumOf(h.digest)}
 }
