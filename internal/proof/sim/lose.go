@@ -52,7 +52,7 @@ func (s *strike) wiped(then func(m *member)) {
 		return
 	}
 	s.w.mu.Lock()
-	s.w.replaces["remove/"+id] = "replace/" + m.name
+	s.w.shared.replaces["remove/"+id] = "replace/" + m.name
 	s.w.mu.Unlock()
 	if then != nil {
 		then(m)

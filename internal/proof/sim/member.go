@@ -218,6 +218,12 @@ func (m *member) start(move bool) error {
 			s.Commit = func(commit func() error) error { return m.commit(gone, commit) }
 			s.Statfs, s.HintBytes = m.statfs, m.w.plan.HintBytes
 			cc.Transport, cc.Rand = gossip, rand.New(rand.NewPCG(m.w.plan.Seed, uint64(m.no*1000+m.boots)))
+			if prepare := cc.Prepare; prepare != nil {
+				cc.Prepare = func(ctx context.Context, e *ring.Epochs) error {
+					m.w.prepares(e)
+					return prepare(ctx, e)
+				}
+			}
 		},
 	})
 	if err != nil {

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/dunlindb/dunlin/ring"
 )
 
 // ask has a node make a change, and returns its epoch if it was made, notNeeded if there is nothing to do, or 0. That two are told that they
@@ -54,12 +56,26 @@ func (w *world) told(change, body string) (epoch uint64) {
 	defer w.mu.Unlock()
 	if strings.Contains(change, "force=true") { // what those that were lost decided by themselves is gone with them
 		maps.DeleteFunc(w.won, func(epoch uint64, _ string) bool { return epoch >= doc.Epoch })
+		w.shared.forget(doc.Epoch)
 	}
-	if other := w.won[doc.Epoch]; other != "" && !sameChange(other, change) && w.replaces[other] != change && w.replaces[change] != other {
+	switch other := w.won[doc.Epoch]; {
+	case other == "" || sameChange(other, change):
+	case w.shared.pair(other, change):
+		w.breach(w.shared.share(doc.Epoch))
+	default:
 		w.breach(fmt.Errorf("epoch %d was told to be %s, and %s", doc.Epoch, change, other))
 	}
 	w.won[doc.Epoch] = change
 	return doc.Epoch
+}
+
+// prepares notes the layouts that a node is about to go by.
+func (w *world) prepares(e *ring.Epochs) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, r := range e.Rings() {
+		w.breach(w.shared.saw(r.Layout()))
+	}
 }
 
 // sameChange reports whether two changes may make the same layout: then both made it. Updates of two members do when the

@@ -57,8 +57,7 @@ type world struct {
 	fallen   bool              // a majority was lost at once
 	back     map[uint64]*table // by epoch: what a cancelling is to bring back
 	won      map[uint64]string // by epoch: the change that was told that it is that epoch
-	// replaces has the replacement for each removal of a wiped member. While another change is under way, both make the same layout.
-	replaces map[string]string
+	shared   sharedEpochs
 
 	newcomers atomic.Int32 // strikes of that name
 }
@@ -66,7 +65,7 @@ type world struct {
 func newWorld(p Plan, log *slog.Logger) *world {
 	w := &world{
 		plan: p, log: log, begin: time.Now(), fabric: newFabric(p.Seed),
-		cuts: map[link]int{}, streams: map[link]int{}, counts: map[string]int{}, won: map[uint64]string{}, replaces: map[string]string{}, back: map[uint64]*table{},
+		cuts: map[link]int{}, streams: map[link]int{}, counts: map[string]int{}, won: map[uint64]string{}, shared: newSharedEpochs(), back: map[uint64]*table{},
 	}
 	w.history = &checker.History{Title: p.String(), Options: checker.Options{N: 3, Lossy: p.OS, Wiped: p.changing()}}
 	if p.LWW {
