@@ -442,7 +442,7 @@ func TestAWriteReplacesAStampThatComesNearDuringItsLook(t *testing.T) {
 	}
 }
 
-// An attempt is held up for more than a day after its look. What was written since has no wrong stamp, and stays.
+// An attempt is held up for more than a day after its look. It must not take the stamp of a later write for a wrong one.
 func TestAnAttemptThatIsHeldUpForADayReplacesNothingLater(t *testing.T) {
 	a, _, _ := three()
 	w := retry(1, "late")

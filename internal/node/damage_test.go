@@ -159,6 +159,33 @@ func damage(dir string, value []byte) error {
 	return errors.New("the journal does not have the value")
 }
 
+// damageLastMention changes a byte where the newest segment of a journal has some bytes for the last time. undo puts it right again.
+func damageLastMention(t *testing.T, dir string, what []byte) (undo func()) {
+	t.Helper()
+	segments, err := filepath.Glob(filepath.Join(dir, "journal", "*.seg"))
+	if err != nil || len(segments) == 0 {
+		t.Fatal(segments, err)
+	}
+	path := segments[len(segments)-1]
+	b, err := os.ReadFile(path)
+	at := bytes.LastIndex(b, what)
+	if err != nil || at < 0 {
+		t.Fatal(at, err)
+	}
+	write := func(c byte) {
+		f, err := os.OpenFile(path, os.O_WRONLY, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = f.WriteAt([]byte{c}, int64(at))
+		if err := errors.Join(err, f.Close()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write(b[at] ^ 1)
+	return func() { write(b[at]) }
+}
+
 // The store knows which buckets have partitions of their own. If damage takes that from it, the node tells it again: else it would look for the
 // keys of these buckets in the wrong place.
 func TestDamageMovesNoBucket(t *testing.T) {

@@ -8,30 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/dunlindb/dunlin/internal/replica"
 )
-
-// flipIn changes a byte of the last mention of a value in a journal.
-func flipIn(t *testing.T, dir string, value []byte) {
-	t.Helper()
-	segments, _ := filepath.Glob(filepath.Join(dir, "journal", "*.seg"))
-	path := segments[len(segments)-1]
-	b, err := os.ReadFile(path)
-	at := bytes.LastIndex(b, value)
-	if err != nil || at < 0 {
-		t.Fatal(at, err)
-	}
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if _, err := f.WriteAt([]byte{b[at] ^ 1}, int64(at)); err != nil {
-		t.Fatal(err)
-	}
-}
 
 // With one replica, a hint that has replaced a damaged value moves with its partition like any other write.
 func TestAHintOnADamagedValueSurvivesALeave(t *testing.T) {
@@ -59,7 +38,7 @@ func TestAHintOnADamagedValueSurvivesALeave(t *testing.T) {
 				t.Fatal(err)
 			}
 			if fault {
-				flipIn(t, cfg[2].Data, old)
+				damageLastMention(t, cfg[2].Data, old)
 			}
 			wait(t, "down", func() error {
 				if nodes[0].cluster.Alive(id) || nodes[1].cluster.Alive(id) {
@@ -82,15 +61,12 @@ func TestAHintOnADamagedValueSurvivesALeave(t *testing.T) {
 				}
 				return nil
 			})
-			time.Sleep(time.Second)
-			keys, _, _, err := nodes[2].store.Keys(t.Context(), keyOf(nodes[2], i).Partition, -1, replica.Cursor{}, 0)
-			t.Logf("RESULT the owner has %+v, %v", keys, err)
 			if status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/leave/%s", nodes[0].Addr(), cfg[2].Name), nil); status/100 != 2 {
 				t.Fatalf("leave: %d %s", status, b)
 			}
 			standsAlone(t, 2, nodes[:2])
-			if status, b := do(t, "GET", url, nil); status != 200 && status != 300 {
-				t.Errorf("RESULT GET after the leave: %d %s", status, b)
+			if status, b := do(t, "GET", url, nil); status != 200 && status != 300 || !bytes.Contains(b, []byte("precious")) {
+				t.Errorf("GET after the leave: %d %s", status, b)
 			}
 		})
 	}
@@ -141,7 +117,7 @@ func TestAnIncompleteRecordIsTakenOver(t *testing.T) {
 				}
 				write(0, value)
 				if fault {
-					flipIn(t, cfg[0].Data, value)
+					damageLastMention(t, cfg[0].Data, value)
 					if _, err := nodes[0].store.Recount(t.Context(), k.Partition); err != nil { // as the hourly check does
 						t.Fatal(err)
 					}
@@ -172,10 +148,10 @@ func TestAnIncompleteRecordIsTakenOver(t *testing.T) {
 					return nil
 				})
 				if st, err := nodes[1].store.Peek(k); err != nil || !st.Found {
-					t.Errorf("RESULT the copy counts again, and lacks the write (%v)", err)
+					t.Errorf("the copy counts again, and lacks the write (%v)", err)
 				}
 				if status, b := do(t, "GET", url(1, 0)+"&r=2", nil); status != 300 {
-					t.Errorf("RESULT GET with all nodes up: %d %s", status, b)
+					t.Errorf("GET with all nodes up: %d %s", status, b)
 				}
 			})
 		}
@@ -204,11 +180,8 @@ func TestALostValueIsNamedInALeave(t *testing.T) {
 			t.Fatalf("PUT: %d %s", status, b)
 		}
 	}
-	image := filepath.Join(t.TempDir(), "image")
-	if err := os.CopyFS(image, os.DirFS(cfg[2].Data)); err != nil {
-		t.Fatal(err)
-	}
-	flipIn(t, image, value)
+	image := duplicate(t, cfg[2].Data)
+	damageLastMention(t, image, value)
 	if err := nodes[2].Stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -233,6 +206,6 @@ func TestALostValueIsNamedInALeave(t *testing.T) {
 	standsAlone(t, 2, nodes[:2])
 	status, b := do(t, "GET", url(0), nil)
 	if text, _ := os.ReadFile(log.Name()); !bytes.Contains(text, fmt.Appendf(nil, "key=k%d", keys[0])) {
-		t.Errorf("RESULT the log does not name the key; GET: %d %s", status, b)
+		t.Errorf("the log does not name the key; GET: %d %s", status, b)
 	}
 }

@@ -1,10 +1,7 @@
 package node
 
 import (
-	"bytes"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -12,21 +9,7 @@ import (
 // recountMisreading counts a partition anew, as the hourly check does, while the disk gives a wrong byte of a value. Then the disk is well again.
 func recountMisreading(t *testing.T, n *Node, p int, value []byte) {
 	t.Helper()
-	segments, _ := filepath.Glob(filepath.Join(n.cfg.Data, "journal", "*.seg"))
-	path := segments[len(segments)-1]
-	b, err := os.ReadFile(path)
-	at := bytes.LastIndex(b, value)
-	if err != nil || at < 0 {
-		t.Fatal(at, err)
-	}
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if _, err := f.WriteAt([]byte{b[at] ^ 1}, int64(at)); err != nil {
-		t.Fatal(err)
-	}
+	defer damageLastMention(t, n.cfg.Data, value)()
 	if _, err := n.store.Recount(t.Context(), p); err != nil {
 		t.Fatal(err)
 	}
@@ -36,9 +19,6 @@ func recountMisreading(t *testing.T, n *Node, p int, value []byte) {
 		}
 		return nil
 	})
-	if _, err := f.WriteAt(b[at:at+1], int64(at)); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // With one replica, a value that could not be read for a moment moves with its partition like any other.

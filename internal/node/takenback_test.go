@@ -63,6 +63,20 @@ func TestALeaverThatIsTakenBackBringsNothingBack(t *testing.T) {
 	}
 }
 
+// letLeave asks a node to have a member leave, and waits until that one is gone.
+func letLeave(t *testing.T, via, leaver *Node) {
+	t.Helper()
+	if status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/leave/%s", via.Addr(), leaver.cfg.Name), nil); status/100 != 2 {
+		t.Fatalf("leave: %d %s", status, b)
+	}
+	wait(t, "gone", func() error {
+		if !leaver.cluster.Gone() {
+			return fmt.Errorf("epochs %v", leaver.cluster.Progress().Live)
+		}
+		return nil
+	})
+}
+
 // standsAlone waits until the nodes go by an epoch alone.
 func standsAlone(t *testing.T, epoch uint64, nodes []*Node) {
 	t.Helper()
@@ -84,15 +98,7 @@ func TestALeaverThatIsTakenBackAndCancelledBringsNothingBack(t *testing.T) {
 	nodes, key := fourWithAKey(t)
 	stay, leaver := nodes[:3], nodes[3]
 	before := leaver.cluster.Ring()
-	if status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/leave/%s", nodes[0].Addr(), leaver.cfg.Name), nil); status/100 != 2 {
-		t.Fatalf("leave: %d %s", status, b)
-	}
-	wait(t, "gone", func() error {
-		if !leaver.cluster.Gone() {
-			return fmt.Errorf("epochs %v", leaver.cluster.Progress().Live)
-		}
-		return nil
-	})
+	letLeave(t, nodes[0], leaver)
 	if err := leaver.Stop(); err != nil {
 		t.Fatal(err)
 	}

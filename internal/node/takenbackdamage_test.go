@@ -1,10 +1,7 @@
 package node
 
 import (
-	"bytes"
 	"fmt"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/dunlindb/dunlin/ring"
@@ -19,15 +16,7 @@ func TestDamageUndoesNoDropOfALeaverThatIsTakenBack(t *testing.T) {
 			nodes, key := fourWithAKey(t)
 			stay, leaver := nodes[:3], nodes[3]
 			before := leaver.cluster.Ring()
-			if status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/leave/%s", nodes[0].Addr(), leaver.cfg.Name), nil); status/100 != 2 {
-				t.Fatalf("leave: %d %s", status, b)
-			}
-			wait(t, "gone", func() error {
-				if !leaver.cluster.Gone() {
-					return fmt.Errorf("epochs %v", leaver.cluster.Progress().Live)
-				}
-				return nil
-			})
+			letLeave(t, nodes[0], leaver)
 			if err := leaver.Stop(); err != nil {
 				t.Fatal(err)
 			}
@@ -45,10 +34,7 @@ func TestDamageUndoesNoDropOfALeaverThatIsTakenBack(t *testing.T) {
 				t.Fatalf("GET before the damage: %d %s", status, b)
 			}
 
-			image := filepath.Join(t.TempDir(), "image")
-			if err := os.CopyFS(image, os.DirFS(cfg.Data)); err != nil { // as kill -9 leaves it
-				t.Fatal(err)
-			}
+			image := duplicate(t, cfg.Data) // as kill -9 leaves it
 			if err := nodes[3].Stop(); err != nil {
 				t.Fatal(err)
 			}
@@ -75,25 +61,6 @@ func TestDamageUndoesNoDropOfALeaverThatIsTakenBack(t *testing.T) {
 	}
 }
 
-// damageLastMention changes a byte where the journal has some bytes for the last time.
-func damageLastMention(t *testing.T, dir string, what []byte) {
-	t.Helper()
-	segments, err := filepath.Glob(filepath.Join(dir, "journal", "*.seg"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	path := segments[len(segments)-1]
-	b, err := os.ReadFile(path)
-	at := bytes.LastIndex(b, what)
-	if err != nil || at < 0 {
-		t.Fatal(at, err)
-	}
-	b[at] ^= 1
-	if err := os.WriteFile(path, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // A member delivers a hint, leaves, and is killed. One byte of the frame that deleted the hint is damaged. The others remove the key for good. Then
 // the member is taken back.
 func TestALeaverThatIsTakenBackBringsNoHintBack(t *testing.T) {
@@ -115,23 +82,12 @@ func TestALeaverThatIsTakenBackBringsNoHintBack(t *testing.T) {
 				_, err = leaver.store.PutHint(t.Context(), target, k, st.Record.Object, st.Round)
 				return err
 			})
-			if status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/leave/%s", nodes[0].Addr(), leaver.cfg.Name), nil); status/100 != 2 {
-				t.Fatalf("leave: %d %s", status, b)
-			}
-			wait(t, "gone", func() error {
-				if !leaver.cluster.Gone() {
-					return fmt.Errorf("epochs %v", leaver.cluster.Progress().Live)
-				}
-				return nil
-			})
+			letLeave(t, nodes[0], leaver)
 			if err := leaver.store.AddFrame(); err != nil { // the deletion is not in the last one
 				t.Fatal(err)
 			}
 			cfg := leaver.cfg
-			cfg.Data = filepath.Join(t.TempDir(), "image")
-			if err := os.CopyFS(cfg.Data, os.DirFS(leaver.cfg.Data)); err != nil { // as kill -9 leaves it
-				t.Fatal(err)
-			}
+			cfg.Data = duplicate(t, cfg.Data) // as kill -9 leaves it
 			if err := leaver.Stop(); err != nil {
 				t.Fatal(err)
 			}

@@ -73,7 +73,7 @@ func (c *census) add(sums map[int]*[replica.Leaves]sum, key []byte) error {
 	if is.corrupt {
 		c.corrupt++
 		if p := c.g.partition(key); c.s.recent.forget(key) && c.s.forest.tree(p) != nil {
-			c.s.forest.markDirty(p) // a write that went by what was kept may have taken off what is not counted here
+			c.s.forest.markDirty(p) // a write that went by what was kept may have taken off another amount than is counted here
 		}
 	}
 	if is.sum != (sum{}) {
