@@ -18,7 +18,7 @@ const (
 )
 
 // Quiet looks at all nodes, without reading a key, and says why the cluster is not at rest yet: a node takes another
-// for dead, and would refuse reads of all replicas; hints wait; the n replicas of a partition differ, or do not count.
+// for dead, and would refuse reads of all replicas; hints wait; the n replicas of a partition differ, or one is marked.
 func Quiet(client *http.Client, at []workload.Node, n int) ([]checker.Node, error) {
 	for _, x := range at {
 		var doc struct {
@@ -26,6 +26,7 @@ func Quiet(client *http.Client, at []workload.Node, n int) ([]checker.Node, erro
 				Name  string
 				Alive bool
 			}
+			Marked   int `json:"marked_partitions"`
 			NotReady int `json:"partitions_not_counted"`
 		}
 		for _, path := range []string{"/cluster/members", "/cluster/repair"} {
@@ -38,8 +39,11 @@ func Quiet(client *http.Client, at []workload.Node, n int) ([]checker.Node, erro
 				return nil, fmt.Errorf("%s takes %s for dead", x.Name, m.Name)
 			}
 		}
+		if doc.Marked > 0 {
+			return nil, fmt.Errorf("%s: %d partitions are marked", x.Name, doc.Marked)
+		}
 		if doc.NotReady > 0 {
-			return nil, fmt.Errorf("%s: %d partitions count in no quorum", x.Name, doc.NotReady)
+			return nil, fmt.Errorf("%s: %d partitions have no sums yet", x.Name, doc.NotReady)
 		}
 	}
 	nodes, err := workload.Options{Nodes: at}.Look(client)
