@@ -45,11 +45,10 @@ func checkSums(tb testing.TB, s *Store) {
 				return err
 			}
 			st, err := s.Get(k)
-			if errors.Is(err, ErrCorrupt) {
-				return nil
-			}
 			d := sumOf(st.Record.Digest(k.Bucket, k.Key))
-			if st.Incomplete {
+			if errors.Is(err, ErrCorrupt) {
+				d = headlessTally(key).sum
+			} else if st.Incomplete {
 				d = header{incomplete: true, digest: st.Digest}.tally().sum
 			}
 			want[leafOf(key)] = want[leafOf(key)].add(d)
@@ -403,4 +402,22 @@ func TestSumsAfterAPassingReadError(t *testing.T) {
 	if got, ready := s.Root(1); ready && got == (replica.Sum{}) {
 		t.Error("the root is that of an empty partition")
 	}
+}
+
+// A record whose header is damaged has no digest. It does not pass for absent either, and is gone from the sums once it is healed.
+func TestSumsOfADamagedHeader(t *testing.T) {
+	s := openMemory(t, Options{Partitions: 2})
+	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
+	put(t, s, k, "x")
+	checkSums(t, s)
+	edit(t, s, encodeKey(k), func(b []byte) []byte { b[recordSum] ^= 1; return b })
+	_, err := s.Recount(t.Context(), 1)
+	must(t, err)
+	checkSums(t, s)
+	if root, _ := s.Root(1); root == (replica.Sum{}) {
+		t.Error("the root is that of an empty partition")
+	}
+	_, err = s.Merge(t.Context(), k, peerObject(7, 1, "healed"), replica.MergeOptions{Heal: true})
+	must(t, err)
+	checkSums(t, s)
 }

@@ -91,7 +91,7 @@ func (c *census) add(sums map[int]*[replica.Leaves]sum, key []byte) error {
 func (c *census) tally(key, value []byte) tally {
 	h, payload, err := decodeHeader(key, value)
 	if err != nil {
-		return corruptTally
+		return headlessTally(key)
 	}
 	if c.fills {
 		if x, ok := extentOf(key, value); ok && !c.s.journal.count(x.location, x.size) {

@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/dunlindb/dunlin/internal/index"
 )
 
@@ -16,6 +18,11 @@ type tally struct {
 
 // corruptTally is that of a record that cannot be read.
 var corruptTally = tally{found: true, corrupt: true}
+
+// headlessTally is what a count takes a record for whose header is damaged. It has no digest, and must not pass for absent.
+func headlessTally(key []byte) tally {
+	return tally{found: true, corrupt: true, sum: sum{hi: 1, lo: xxhash.Sum64(key)}}
+}
 
 // hintTally is what the value of a hint counts for.
 func hintTally(key, value []byte) tally {
