@@ -50,6 +50,7 @@ type part struct {
 	filled bool // it needs filling here, and this exchange may count for that
 	want   bool // it needs filling here
 	zero   bool // and one side has, by its sum, nothing
+	verify bool // others give it up and nobody gains it: this node reads its values, for which sums and lists do not vouch
 	marked bool
 	since  uint64 // of the mark, read before anything was compared
 	missed bool   // something that the peer holds could not be taken
@@ -77,6 +78,7 @@ type exchange struct {
 	doubtful []int
 	parts    map[int]*part
 	wants    []want
+	unread   []want // wants only if this node cannot read its own value
 	gives    []replica.Key
 }
 
@@ -155,6 +157,7 @@ func (x *exchange) compareRoots(ctx context.Context, shared []int) ([]int, error
 		}
 		pt := &part{id: p, marked: mark != 0, since: since, want: x.s.wants(x.e, p, mark)}
 		pt.filled, pt.zero = pt.want && m.settled, pt.want && sum == replica.Sum{}
+		pt.verify = pt.filled && !pt.zero && x.e.Narrowed(p, x.s.deps.Self) && !x.s.fills.counts(x, pt)
 		x.parts[p] = pt
 		m.asked.set(p)
 		m.roots = append(m.roots, sum[:]...)
@@ -197,7 +200,7 @@ func (x *exchange) sort(ctx context.Context, asked []int, flags []byte) (differ 
 		case flags[i]&rootNotReady != 0:
 			x.notReady++
 			delete(x.parts, p)
-		case x.full || flags[i]&rootDiffers != 0:
+		case x.full || pt.verify || flags[i]&rootDiffers != 0:
 			differ = append(differ, p)
 		default:
 			x.finish(ctx, x.parts[p])
@@ -285,7 +288,7 @@ func (x *exchange) compareLeaves(ctx context.Context, chunk []int) (left []int, 
 		pt.mine, pt.theirs = mine, theirs[i]
 		left = append(left, p)
 		differ := filter(replica.Leaves, func(l int) bool { return mine[l] != theirs[i][l] })
-		if len(differ) >= manyLeaves {
+		if len(differ) >= manyLeaves || pt.verify {
 			differ = []int{replica.AllLeaves}
 		}
 		for _, l := range differ {
@@ -348,7 +351,7 @@ func (x *exchange) walk(ctx context.Context, spans []span) error {
 			}
 			spans, own, same = spans[1:], nil, true
 		}
-		if len(x.wants)+len(x.gives) >= flushKeys {
+		if len(x.wants)+len(x.unread)+len(x.gives) >= flushKeys {
 			if err := x.flush(ctx); err != nil {
 				return err
 			}
@@ -361,7 +364,13 @@ func (x *exchange) walk(ctx context.Context, spans []span) error {
 func (x *exchange) note(pt *part, mine, theirs *replica.KeyEntry) (same bool) {
 	x.moved.Compared++
 	readable := func(k *replica.KeyEntry) bool { return k != nil && !k.Corrupt }
+	if readable(theirs) && theirs.Incomplete && pt.want {
+		x.left(pt) // the source may get a write back from another one, which has lost it when it is asked
+	}
 	if readable(mine) && readable(theirs) && mine.Digest == theirs.Digest {
+		if pt.verify {
+			x.unread = append(x.unread, pt.wantOf(theirs, false))
+		}
 		return true
 	}
 	// One side may have removed already what the other is about to remove: nothing to send after it. Where both hold something, the key was
@@ -375,8 +384,7 @@ func (x *exchange) note(pt *part, mine, theirs *replica.KeyEntry) (same bool) {
 	}
 	switch {
 	case readable(theirs):
-		w := want{key: replica.Key{Partition: pt.id, Bucket: theirs.Bucket, Key: theirs.Key}, digest: theirs.Digest, part: pt, give: readable(mine)}
-		x.wants = append(x.wants, w)
+		x.wants = append(x.wants, pt.wantOf(theirs, readable(mine)))
 	case readable(mine):
 		x.gives = append(x.gives, replica.Key{Partition: pt.id, Bucket: mine.Bucket, Key: mine.Key})
 	}

@@ -64,6 +64,11 @@ func (f *fillTracker) finished(x *exchange, pt *part) {
 	f.done[pt.id][x.peer] = fillCount{x.epoch(), pt.since}
 }
 
+// counts reports whether the partition needs no more exchange with the peer.
+func (f *fillTracker) counts(x *exchange, pt *part) bool {
+	return f.isWhole(x.e, pt.id) || f.complete(x.e, pt.id, []ring.NodeID{x.peer}, pt.since)
+}
+
 // complete reports whether exchanges with all of some peers count at the newest epoch, since the latest marking.
 func (f *fillTracker) complete(e *ring.Epochs, p int, peers []ring.NodeID, since uint64) bool {
 	f.mu.Lock()

@@ -95,9 +95,17 @@ func (s *Syncer) healers(e *ring.Epochs, p int) (others []ring.NodeID) {
 	return others
 }
 
-// noteDamage queues a key of this node that is seen to be damaged.
+// healing reports whether a record of a partition waits to be healed.
+func (s *Syncer) healing(e *ring.Epochs, p int) bool {
+	return slices.ContainsFunc(s.heals.keys(), func(k replica.Key) bool { return e.Partition(k.Bucket, k.Key) == p })
+}
+
+// noteDamage queues a key of this node that is seen to be damaged, unless it is about to be reaped. While members change, nothing is.
 func (s *Syncer) noteDamage(p int, k *replica.KeyEntry) {
-	if (k.Corrupt || k.Incomplete) && !k.Removing {
+	if !k.Corrupt && !k.Incomplete {
+		return
+	}
+	if e := s.deps.View.Epochs(); !k.Removing || e != nil && e.Changing() {
 		s.heals.add(replica.Key{Partition: p, Bucket: k.Bucket, Key: k.Key})
 	}
 }
@@ -187,7 +195,7 @@ func (s *Syncer) heal(ctx context.Context, e *ring.Epochs, k replica.Key, others
 		return false, err
 	}
 	if own.Object.IsZero() && merged.IsZero() {
-		s.log.Error("a damaged record is given up: no other node has anything of the key", "op", "heal", "partition", k.Partition, "bucket", k.Bucket, "key", k.Key)
+		s.log.Error("a damaged record is given up: no other node has a copy that it can read", "op", "heal", "partition", k.Partition, "bucket", k.Bucket, "key", k.Key)
 	}
 	return true, nil
 }

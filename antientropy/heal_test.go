@@ -1,6 +1,7 @@
 package antientropy
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +12,26 @@ import (
 
 func (n *testNode) damage(k replica.Key) {
 	n.store.with(k.Partition, func(p *memPart) { p.records[replica.Cursor{Bucket: k.Bucket, Key: k.Key}].corrupt = true })
+}
+
+// copyKey merges one node's copy of a key into another's.
+func (w *world) copyKey(k replica.Key, to, from *testNode) {
+	w.t.Helper()
+	got, err := from.store.Get(k)
+	if err == nil {
+		err = to.store.Merge(w.t.Context(), k, got.Object, replica.MergeOptions{})
+	}
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// ask has a node make one exchange with a peer.
+func (w *world) ask(n, peer *testNode) {
+	w.t.Helper()
+	if _, err := w.once(n.index, peer.index); err != nil {
+		w.t.Fatal(err)
+	}
 }
 
 // A damaged record is healed from all others, whether a read or the scrub finds it. Where there are none it stays damaged: it must not
@@ -53,13 +74,7 @@ func TestADamagedRecordHoldsUpNoLeave(t *testing.T) {
 		for _, k := range []replica.Key{lost, copied} {
 			c.write(k, 0, "v")
 		}
-		got, err := leaver.store.Get(copied)
-		if err == nil {
-			err = heir.store.Merge(t.Context(), copied, got.Object, replica.MergeOptions{})
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		c.copyKey(copied, heir, leaver)
 		leaver.damage(lost)
 		leaver.damage(copied)
 		c.know(2, []*ring.Ring{c.old, c.next}, 0, 1)
@@ -85,18 +100,12 @@ func TestARecordIsNotHealedFromADroppedPartition(t *testing.T) {
 		for i := 1; c.next.IsPrimary(k.Partition, goes.id); i++ {
 			k = w.key(i)
 		}
-		merge := func(n *testNode, from *testNode) {
-			got, _ := from.store.Get(k)
-			if err := n.store.Merge(t.Context(), k, got.Object, replica.MergeOptions{}); err != nil {
-				t.Fatal(err)
-			}
-		}
 		w.writeAll(k, "old")
 		goes.store.write(k, "new", true, false)
-		merge(stays, goes) // acknowledged with w=2
+		c.copyKey(k, stays, goes) // acknowledged with w=2
 		stays.damage(k)
-		merge(stays, w.nodes[2]) // an exchange: the record is incomplete now
-		merge(gainer, goes)      // it is filled
+		c.copyKey(k, stays, w.nodes[2]) // an exchange: the record is incomplete now
+		c.copyKey(k, gainer, goes)      // it is filled
 		c.know(2, c.both(), 0, 1, 2, 3)
 
 		goes.s.pace.spend(goes.s.opt.BytesPerSecond * 5 / 2) // it has filled the gainer
@@ -110,5 +119,80 @@ func TestARecordIsNotHealedFromADroppedPartition(t *testing.T) {
 		if v := string(got.Object.Siblings[0].Value); !got.Incomplete && v != "new" {
 			t.Errorf("the record counts again, and holds %q", v)
 		}
+	})
+}
+
+// A write is on two of three old owners. One after the other loses it, and is healed from the other. The joiner asks each while its
+// record is incomplete. It must not count as whole without the write.
+func TestAJoinerIsNotFilledFromIncompleteRecords(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newChange(t, 0, Options{})
+		k := c.keyIn(c.moved[0])
+		owners := c.holders(k.Partition)
+		c.writeAll(k, "old")
+		owners[0].store.write(k, "new", true, false)
+		c.copyKey(k, owners[1], owners[0]) // acknowledged with w=2
+		c.adopt(c.joiner, c.moved)
+		c.know(2, c.both(), 0, 1, 2, 3, 4)
+
+		c.ask(c.joiner, owners[2])
+		for _, n := range owners[:2] {
+			n.damage(k)
+			c.copyKey(k, n, owners[2]) // an exchange: the record is incomplete now
+			c.ask(c.joiner, n)
+			n.s.healOne(t.Context(), n.Epochs(), k, map[ring.NodeID]bool{})
+			if got, _ := n.store.Get(k); got.Incomplete || string(got.Object.Siblings[0].Value) != "new" {
+				t.Fatalf("an old owner is not healed: %+v", got)
+			}
+		}
+		got, _ := c.joiner.store.Get(k)
+		if v := string(got.Object.Siblings[0].Value); v != "new" && !slices.Contains(c.filling(c.joiner), k.Partition) {
+			t.Errorf("the joiner's copy counts, and holds %q", v)
+		}
+	})
+}
+
+// Three owners become one. It has taken a write from one of the others, fails to read it, and gets an older value from the last. The
+// others must keep their copies until it is healed.
+func TestAPartitionIsNotWholeBeforeItsRecordsAreHealed(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, worldOptions{nodes: 3, partitions: 16, n: 3, idle: true})
+		c := &change{world: w, old: w.ring}
+		c.next = c.ringOf(2, 0)
+		stays, k := w.nodes[0], w.key(0)
+		whole := func() bool { _, left := stays.s.Unfilled(); return !slices.Contains(left, k.Partition) }
+		w.writeAll(k, "old")
+		w.nodes[1].store.write(k, "new", true, false)
+		c.know(2, c.both(), 0, 1, 2)
+
+		c.ask(stays, w.nodes[1])
+		stays.damage(k)
+		c.ask(stays, w.nodes[2])
+		if whole() {
+			t.Fatal("whole with an incomplete record")
+		}
+		c.start()
+		c.until(time.Minute, "whole", whole)
+		if got, _ := stays.store.Get(k); got.Incomplete || string(got.Object.Siblings[0].Value) != "new" {
+			t.Errorf("the record is %+v", got)
+		}
+	})
+}
+
+// No round of reaping goes on while members change. So a source heals a record that one had begun to remove, or the filling would wait for ever.
+func TestAnIncompleteRecordUnderRemovalHoldsUpNoJoin(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newChange(t, 0, Options{ScrubEvery: -1})
+		k := c.keyIn(c.moved[0])
+		c.writeAll(k, "v")
+		c.holders(k.Partition)[0].store.with(k.Partition, func(p *memPart) {
+			r := *p.records[replica.Cursor{Bucket: k.Bucket, Key: k.Key}]
+			r.incomplete, r.removing = true, true
+			p.put(k, r)
+		})
+		c.adopt(c.joiner, c.moved)
+		c.know(2, c.both(), 0, 1, 2, 3, 4)
+		c.start()
+		c.until(2*time.Minute, "filled", func() bool { return len(c.filling(c.joiner)) == 0 })
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/dunlindb/dunlin/internal/replica"
 
@@ -21,9 +22,34 @@ type want struct {
 	give   bool // this node has a copy of its own: the merge may be news to the peer
 }
 
+func (p *part) wantOf(theirs *replica.KeyEntry, give bool) want {
+	return want{key: replica.Key{Partition: p.id, Bucket: theirs.Bucket, Key: theirs.Key}, digest: theirs.Digest, part: p, give: give}
+}
+
+// wantUnreadable reads this node's values of the keys in x.unread, and wants the peer's copies of the damaged ones.
+func (x *exchange) wantUnreadable(ctx context.Context) error {
+	for piece := range slices.Chunk(x.unread, fetchKeys) {
+		done, err := x.s.courtesy.turn(ctx)
+		if err != nil {
+			return err
+		}
+		for _, w := range piece {
+			if got, err := x.s.deps.Local.Get(w.key); err != nil || got.Corrupt {
+				x.wants = append(x.wants, w)
+			}
+		}
+		done()
+	}
+	x.unread = nil
+	return nil
+}
+
 // flush moves the objects of the keys gathered so far: first to this node, then the merges and what only this node has
 // to the peer.
 func (x *exchange) flush(ctx context.Context) error {
+	if err := x.wantUnreadable(ctx); err != nil {
+		return err
+	}
 	wants, gives := x.wants, x.gives
 	x.wants, x.gives = nil, nil
 	stale, err := x.fetch(ctx, wants, false)

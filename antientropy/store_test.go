@@ -52,6 +52,14 @@ type memRecord struct {
 	incomplete, corrupt, removing bool
 }
 
+// counts is what the record adds to its leaf: as in the real store, twice its digest plus one if it is incomplete.
+func (r *memRecord) counts() vclock.Digest {
+	if !r.incomplete {
+		return r.digest
+	}
+	return vclock.Digest(plus(plus(replica.Sum{15: 1}, r.digest), r.digest))
+}
+
 func newMemStore(id ring.NodeID, partitions int) *memStore {
 	s := &memStore{id: id, incarnation: 1, births: uint64(id[0]) << 32}
 	for range partitions {
@@ -185,20 +193,20 @@ func (p *memPart) put(k replica.Key, r memRecord) {
 	c := replica.Cursor{Bucket: k.Bucket, Key: k.Key}
 	r.leaf = leafOf(c)
 	if old := p.records[c]; old != nil {
-		p.sums[r.leaf] = minus(p.sums[r.leaf], old.digest)
+		p.sums[r.leaf] = minus(p.sums[r.leaf], old.counts())
 	} else {
 		p.order = nil
 	}
 	if r.digest = (vclock.Digest{}); !r.Object.IsZero() {
 		r.digest = r.Digest(k.Bucket, k.Key)
 	}
-	p.sums[r.leaf] = plus(p.sums[r.leaf], r.digest)
+	p.sums[r.leaf] = plus(p.sums[r.leaf], r.counts())
 	p.records[c] = &r
 }
 
 func (p *memPart) drop(c replica.Cursor) {
 	if r := p.records[c]; r != nil {
-		p.sums[r.leaf] = minus(p.sums[r.leaf], r.digest)
+		p.sums[r.leaf] = minus(p.sums[r.leaf], r.counts())
 		delete(p.records, c)
 		p.order = nil
 	}
@@ -251,7 +259,7 @@ func (s *memStore) Recount(_ context.Context, p int) (differences int, err error
 	part.recounts++
 	var sums [replica.Leaves]replica.Sum
 	for _, r := range part.records {
-		sums[r.leaf] = plus(sums[r.leaf], r.digest)
+		sums[r.leaf] = plus(sums[r.leaf], r.counts())
 	}
 	for i := range sums {
 		if sums[i] != part.sums[i] {
