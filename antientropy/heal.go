@@ -203,6 +203,7 @@ func (s *Syncer) heal(ctx context.Context, e *ring.Epochs, k replica.Key, others
 // fetchOne reads one key of a peer.
 func (s *Syncer) fetchOne(ctx context.Context, e *ring.Epochs, id ring.NodeID, k replica.Key) (found, error) {
 	m := objectsRequest{epoch: e.Newest().Epoch(), kind: objectsFetch, fetch: []replica.Cursor{{Bucket: k.Bucket, Key: k.Key}}}
+	m.rounds = []uint64{s.deps.Local.Round(k.Partition)} // the peer catches up: the store refuses what was read in an earlier round
 	b, err := s.call(ctx, id, EndpointObjects, m.encode())
 	if err != nil {
 		return found{}, err

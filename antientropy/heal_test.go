@@ -196,3 +196,30 @@ func TestAnIncompleteRecordUnderRemovalHoldsUpNoJoin(t *testing.T) {
 		c.until(2*time.Minute, "filled", func() bool { return len(c.filling(c.joiner)) == 0 })
 	})
 }
+
+// With one replica, a node that leaves has a record that it cannot read. It is in a reap round that the heir has missed, or that had begun to
+// remove the record. Nobody drives rounds while members change.
+func TestAReapRoundHoldsUpNoHealing(t *testing.T) {
+	for name, reap := range map[string]func(*memPart, replica.Key){
+		"missed":   func(p *memPart, _ replica.Key) { p.round++ },
+		"removing": func(p *memPart, k replica.Key) { p.records[replica.Cursor{Bucket: k.Bucket, Key: k.Key}].removing = true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				w := newWorld(t, worldOptions{nodes: 2, partitions: 8, n: 1, idle: true, opt: Options{ScrubEvery: -1}})
+				c := &change{world: w, old: w.ring}
+				c.next = c.ringOf(2, 1)
+				leaver, heir := w.nodes[0], w.nodes[1]
+				c.moved = c.old.Owned(leaver.id)
+				c.adopt(heir, c.moved)
+				k := c.keyIn(c.moved[0])
+				leaver.store.write(k, "", true, true)
+				leaver.damage(k)
+				leaver.store.with(k.Partition, func(p *memPart) { reap(p, k) })
+				c.know(2, c.both(), 0, 1)
+				c.start()
+				c.until(5*time.Minute, "the heir has all", func() bool { _, left := heir.s.Unfilled(); return len(left) == 0 })
+			})
+		})
+	}
+}
