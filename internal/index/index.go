@@ -6,6 +6,7 @@
 //   - A commit is atomic, and later commits have higher versions.
 //   - Tables get what was committed in the order of the commits. So what is in tables is a prefix of all commits.
 //   - Nothing is synced but tables. After a crash, the caller removes badger's logs (RemoveLogs), and commits again what tables lack.
+//   - A merge of tables loses nothing: it fails if one of its tables cannot be written.
 //   - A damaged table is an error when it is opened. Damage that comes later may be a panic when the table is read, or go unnoticed.
 //
 // badger promises little of this. reliance_test.go has a test for each thing that this package relies on beyond badger's documentation.
@@ -31,8 +32,12 @@ import (
 
 // Index is safe for concurrent use.
 type Index struct {
-	db   *badger.DB
-	pace *pace // nil: compactions do not pause
+	db     *badger.DB
+	pace   *pace // nil: compactions do not pause
+	merges *mergeCheck
+
+	first        Txn // see keepDeletions
+	discardFirst sync.Once
 
 	opened atomic.Bool
 	failed func(error) // see Options
@@ -141,32 +146,57 @@ func WriteLogs(path string, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	return x.db.Close()
+	return x.close()
 }
 
 // open turns badger's panics, its answer to some damaged files, into errors.
 func open(path string, s Settings, o Options) (x *Index, err error) {
+	merges, err := checkMerges(path)
+	if err != nil {
+		return nil, err
+	}
 	defer func() {
 		if r := recover(); r != nil {
 			o.Logger.Error("badger panicked while opening", "op", "open", "panic", r, "stack", string(debug.Stack()))
 			x, err = nil, fmt.Errorf("badger panicked: %v", r)
 		}
+		if err != nil {
+			merges.close()
+		}
 	}()
-	x = &Index{closed: make(chan struct{}), failed: o.Failed}
+	x = &Index{merges: merges, closed: make(chan struct{}), failed: o.Failed}
 	if x.failed == nil {
 		x.failed = func(error) {}
 	}
 	if o.Paused != nil {
 		x.pace = newPace(runtime.GOMAXPROCS(0), o.Paused)
 	}
-	if x.db, err = badger.Open(s.options(path).WithLogger(logger{o.Logger, x.pace, x.heard})); err != nil {
+	if x.db, err = badger.Open(s.options(path).WithLogger(logger{o.Logger, x})); err != nil {
 		return nil, err
 	}
 	if x.pace != nil {
 		x.pace.index.Store(x)
 	}
+	x.first = x.Snapshot()
 	x.opened.Store(true)
+	x.keepDeletions()
 	return x, nil
+}
+
+// keepDeletions holds the snapshot of the start until there is a table below level 0. badger drops no deletion that is later than a snapshot.
+// When it merges tables within level 0, it looks for what a deletion hides only in lower levels, and not in older tables that are on their way there.
+func (x *Index) keepDeletions() {
+	if !x.opened.Load() {
+		return
+	}
+	if u := x.tables(); u.Tables > u.Level0 {
+		x.discardFirst.Do(x.first.Discard)
+	}
+}
+
+func (x *Index) close() error {
+	defer x.merges.close()
+	return x.db.Close()
 }
 
 // Version is that of the latest commit.
@@ -180,7 +210,7 @@ func (x *Index) Close(limit time.Duration) error {
 			x.pace.end()
 		}
 		go func() {
-			x.failure = x.db.Close()
+			x.failure = x.close()
 			close(x.closed)
 		}()
 	})

@@ -3,23 +3,18 @@ package index
 import (
 	"errors"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
-	_ "unsafe" // for go:linkname
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/pb"
-	"google.golang.org/protobuf/proto"
 )
-
-// syncManifest is how badger syncs its manifest. Its own tests replace it, too.
-//
-//go:linkname syncManifest github.com/dgraph-io/badger/v4.syncFunc
-var syncManifest func(*os.File) error
 
 // failsSync tells whether the sync of a manifest is to fail. nil: none does.
 var failsSync atomic.Pointer[func(*os.File) bool]
@@ -114,28 +109,49 @@ func TestManifestWhoseSyncsFailAgainAndAgain(t *testing.T) {
 // badger writes its manifest anew, as one entry, and deletes the tables of the merge because the sync fails. Without that entry, the directory would
 // open as an empty one.
 func TestAManifestThatWasWrittenAnewIsNotTakenBack(t *testing.T) {
-	dir := t.TempDir()
-	x, err := Open(dir, Options{Logger: slog.New(slog.DiscardHandler), Tune: small})
+	x := openTest(t, t.TempDir(), small)
+	for left, entries := range [][]entry{{{}, change(nil, 7)}, {change(nil, 7)}} {
+		f := writeManifest(t, x.merges.manifest, entries...)
+		if err := x.takeBack(); err != nil {
+			t.Fatal(err)
+		}
+		if got := listed(t, f); len(got) != left {
+			t.Errorf("of %d entries, tables %v are left", len(entries), got)
+		}
+	}
+}
+
+func change(gone []uint64, made ...uint64) (e entry) {
+	for _, id := range made {
+		e.made = append(e.made, &pb.ManifestChange{Id: id, Op: pb.ManifestChange_CREATE})
+	}
+	e.gone = gone
+	return e
+}
+
+// writeManifest returns a file with the entries, and its position at their end.
+func writeManifest(t *testing.T, path string, entries ...entry) *os.File {
+	t.Helper()
+	f, err := os.Create(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer x.Close(time.Minute)
-	body, err := proto.Marshal(&pb.ManifestChangeSet{Changes: []*pb.ManifestChange{{Id: 7, Op: pb.ManifestChange_CREATE}}})
+	t.Cleanup(func() { f.Close() })
+	_, err = f.Write(make([]byte, manifestStart))
+	for _, e := range entries {
+		err = errors.Join(err, e.appendTo(f))
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	entry := append(emptyEntry(len(body))[:manifestHeader], body...)
-	for want, entries := range [][]byte{entry, append(emptyEntry(0), entry...)} {
-		f, err := os.CreateTemp(t.TempDir(), "")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer f.Close()
-		if _, err := f.WriteAt(entries, manifestStart); err != nil {
-			t.Fatal(err)
-		}
-		if undone, err := x.undone(f); err != nil || len(undone) != want {
-			t.Errorf("%d entries are taken back, want %d: %v", len(undone), want, err)
-		}
+	return f
+}
+
+func listed(t *testing.T, manifest *os.File) []uint64 {
+	t.Helper()
+	entries, err := readEntries(manifest)
+	if err != nil {
+		t.Fatal(err)
 	}
+	return slices.Sorted(maps.Keys(listingOf(entries)))
 }

@@ -20,12 +20,13 @@ func TestPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		paused, sum := total()
 		p := newPace(2, paused)
-		log := logger{log: slog.New(slog.DiscardHandler), pace: p}
+		merges, _ := checkMerges("")
+		log := logger{slog.New(slog.DiscardHandler), &Index{pace: p, merges: merges}}
 		begin := time.Now()
 		var wg sync.WaitGroup
 		for range 3 {
 			wg.Go(func() {
-				log.Debugf(tableMerged+" %d keys. Skipped %d keys. Iteration took: %v", 0, 1, 2, 10*time.Millisecond)
+				log.Debugf(tableMerged+" %d keys. Skipped %d keys. Iteration took: %v", 0, uint64(1), uint64(2), 10*time.Millisecond)
 			})
 		}
 		wg.Wait()

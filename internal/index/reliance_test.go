@@ -61,12 +61,18 @@ func fill(tb testing.TB, x *Index, done func() bool) (n int) {
 	for ; n < 5000 && !done(); n++ {
 		set(tb, x, n)
 	}
+	await(tb, fmt.Sprintf("the effect of %d transactions", n), done)
+	return n
+}
+
+// await waits for what a goroutine of badger does.
+func await(tb testing.TB, what string, done func() bool) {
+	tb.Helper()
 	for deadline := time.Now().Add(20 * time.Second); !done(); runtime.Gosched() {
 		if time.Now().After(deadline) {
-			tb.Fatalf("not done after %d transactions", n)
+			tb.Fatal("waited too long for " + what)
 		}
 	}
-	return n
 }
 
 // copyTables copies what a directory has without the logs.
@@ -93,6 +99,12 @@ func killed(t *testing.T, dir string) (count int, version uint64) {
 		t.Fatal(err)
 	}
 	x := openTest(t, image, small)
+	return transactions(t, x), x.Version()
+}
+
+// transactions returns how many an index has. They must be the first ones, and whole.
+func transactions(t *testing.T, x *Index) (count int) {
+	t.Helper()
 	txn := x.Snapshot()
 	defer txn.Discard()
 	err := txn.Each([]byte("k"), func(k, _ []byte) error {
@@ -105,7 +117,7 @@ func killed(t *testing.T, dir string) (count int, version uint64) {
 	if err != nil || count%together != 0 {
 		t.Fatalf("%d keys in transactions of %d: %v", count, together, err)
 	}
-	return count / together, x.Version()
+	return count / together
 }
 
 // Memtables are numbered, each has a log with its number as the name, and the log goes when the memtable is in a table. They are written in

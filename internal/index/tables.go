@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/options"
 	"github.com/dgraph-io/badger/v4/table"
 	"golang.org/x/sync/errgroup"
 )
@@ -22,7 +23,8 @@ const Manifest = "MANIFEST"
 
 // Check looks at what badger would not survive when it opens a directory: it opens tables on goroutines of its own, and dies there of a table
 // that was cut short, has a bad sector or damage in some places. cut reports that the manifest ends within an entry, which
-// badger accepts silently: after a crash that is its normal end, otherwise keys are missing. Zeros at its end are cut off.
+// badger accepts silently: after a crash that is its normal end, otherwise keys are missing. Zeros at its end are cut off, and a merge
+// that may lack a table is taken back.
 func Check(dir string) (cut bool, err error) {
 	f, err := os.Open(filepath.Join(dir, Manifest))
 	if err != nil {
@@ -33,7 +35,7 @@ func Check(dir string) (cut bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	m, end, err := badger.ReplayManifestFile(f, 0, badger.DefaultOptions(dir))
+	_, end, err := badger.ReplayManifestFile(f, 0, badger.DefaultOptions(dir))
 	if err != nil {
 		return false, fmt.Errorf("%s: %w", f.Name(), err)
 	}
@@ -47,11 +49,18 @@ func Check(dir string) (cut bool, err error) {
 	if err := checkZeros(f.Name(), end); err != nil {
 		return false, err
 	}
+	if err := eraseUncheckedMerge(dir); err != nil {
+		return false, err
+	}
+	entries, err := readEntries(f)
+	if err != nil {
+		return false, err
+	}
 	var tables errgroup.Group
 	tables.SetLimit(runtime.GOMAXPROCS(0))
-	for id, t := range m.Tables {
+	for id, t := range listingOf(entries) {
 		tables.Go(func() error {
-			return checkTable(table.NewFilename(id, dir), table.Options{Compression: t.Compression, BlockSize: blockSize})
+			return checkTable(table.NewFilename(id, dir), options.CompressionType(t.Compression))
 		})
 	}
 	return end != info.Size(), tables.Wait()
@@ -90,7 +99,7 @@ func isWholeEntry(b []byte) bool {
 }
 
 // checkTable reads a table, and has badger verify it in memory, where its panics are errors.
-func checkTable(path string, opt table.Options) (err error) {
+func checkTable(path string, compression options.CompressionType) (err error) {
 	b, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -108,7 +117,7 @@ func checkTable(path string, opt table.Options) (err error) {
 			err = fmt.Errorf("%s is damaged: badger panicked: %.200v", path, r)
 		}
 	}()
-	t, err := table.OpenInMemoryTable(b, 0, &opt)
+	t, err := table.OpenInMemoryTable(b, 0, &table.Options{Compression: compression, BlockSize: blockSize})
 	if err == nil {
 		err = t.VerifyChecksum()
 	}

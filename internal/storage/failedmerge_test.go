@@ -46,7 +46,12 @@ func openMerging(t *testing.T, tune func(*index.Settings)) (s *Store, d *Dir, me
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		h.first = sync.Once{}
-		put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "later"}, "v")
+		if err := s.Healthy(); fault != (err != nil) {
+			t.Errorf("fault %v, and the store says: %v", fault, err)
+		}
+		if s.Healthy() == nil { // without a position in the journal, a start would read all of it again
+			put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "later"}, "v")
+		}
 	}
 }
 

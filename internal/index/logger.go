@@ -1,0 +1,59 @@
+package index
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+)
+
+// How lines of badger begin whose first argument is the number of a compactor.
+const (
+	// tableMerged comes when the entries of a table have been merged, before the table is written, on the goroutine that merges the
+	// next one then, and without a lock. Its other arguments are the keys of the table, those left out, and how long it took.
+	tableMerged = "[%d] LOG Compact. Added"
+	mergeDone   = "[Compactor: %d] Compaction for level: %d DONE"
+	mergeFailed = "[Compactor: %d] LOG Compact FAILED"
+)
+
+// logger passes badger's log lines on, and tells the index of merges and failures. What badger calls info is detail to us.
+type logger struct {
+	log *slog.Logger
+	x   *Index
+}
+
+func (l logger) line(level slog.Level, format string, args []any) {
+	if l.log.Enabled(context.Background(), level) {
+		l.log.Log(context.Background(), level, "badger: "+strings.TrimSpace(fmt.Sprintf(format, args...)))
+	}
+}
+
+func (l logger) Infof(format string, args ...any) { l.line(slog.LevelDebug, format, args) }
+
+func (l logger) Errorf(format string, args ...any) {
+	l.line(slog.LevelError, format, args)
+	l.x.heard(args)
+}
+
+func (l logger) Warningf(format string, args ...any) {
+	l.line(slog.LevelWarn, format, args)
+	l.x.heard(args)
+	if strings.HasPrefix(format, mergeFailed) {
+		l.x.merges.end(args[0].(int))
+	}
+}
+
+func (l logger) Debugf(format string, args ...any) {
+	l.line(slog.LevelDebug-4, format, args)
+	switch {
+	case strings.HasPrefix(format, mergeDone):
+		l.x.merges.end(args[0].(int))
+	case strings.HasPrefix(format, tableMerged):
+		l.x.keepDeletions()
+		l.x.merges.merged(args[0].(int), args[1].(uint64))
+		if l.x.pace != nil {
+			l.x.pace.pause(args[3].(time.Duration))
+		}
+	}
+}
