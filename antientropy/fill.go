@@ -90,6 +90,14 @@ func (f *fillTracker) setWhole(e *ring.Epochs, p int) {
 	delete(f.done, p)
 }
 
+// forget has no exchange so far count for a partition.
+func (f *fillTracker) forget(p int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.done, p)
+	delete(f.whole, p)
+}
+
 // claim returns those of some partitions that the exchange may bring over now: all but those that need to be filled and
 // that another exchange fills already, which would move the same objects twice.
 func (f *fillTracker) claim(x *exchange, ps []int) (mine []int) {
@@ -180,9 +188,10 @@ func (s *Syncer) sources(e *ring.Epochs, p int) (out []ring.NodeID) {
 
 // unfilled are the partitions that this node still has to be filled with before the newest epoch can stand alone.
 func (s *Syncer) unfilled(e *ring.Epochs) []int {
+	healing := s.healing(e) // also those that were whole before: the sources still have what they lack
 	return slices.DeleteFunc(s.toFill(e), func(p int) bool {
 		mark, _ := s.deps.Local.Marks(p)
-		return mark&replica.MarkFilling == 0 && s.fills.isWhole(e, p)
+		return mark&replica.MarkFilling == 0 && s.fills.isWhole(e, p) && !healing[p]
 	})
 }
 

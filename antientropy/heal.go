@@ -41,20 +41,23 @@ func newHealQueue() *healQueue {
 	return &healQueue{waiting: make(map[replica.Key]struct{}), wake: make(chan struct{}, 1)}
 }
 
-func (q *healQueue) add(k replica.Key) {
+// add reports whether the key is in the queue.
+func (q *healQueue) add(k replica.Key) bool {
 	q.mu.Lock()
 	_, known := q.waiting[k]
-	if len(q.waiting) < maxHeals {
+	room := len(q.waiting) < maxHeals
+	if room {
 		q.waiting[k] = struct{}{}
 	}
 	q.mu.Unlock()
 	if known {
-		return
+		return true
 	}
 	select {
 	case q.wake <- struct{}{}:
 	default:
 	}
+	return room
 }
 
 func (q *healQueue) remove(k replica.Key) {
@@ -76,7 +79,14 @@ func (q *healQueue) len() int {
 }
 
 // Heal asks that a record of this node be made whole that a read found damaged. It returns at once.
-func (s *Syncer) Heal(k replica.Key) { s.heals.add(k) }
+func (s *Syncer) Heal(k replica.Key) {
+	if s.heals.add(k) {
+		return
+	}
+	if e := s.deps.View.Epochs(); e != nil { // no filling would wait for it: the sources are asked again
+		s.fills.forget(e.Partition(k.Bucket, k.Key))
+	}
+}
 
 // Alone reports whether no other node can hold anything of a key.
 func (s *Syncer) Alone(k replica.Key) bool {
@@ -95,9 +105,13 @@ func (s *Syncer) healers(e *ring.Epochs, p int) (others []ring.NodeID) {
 	return others
 }
 
-// healing reports whether a record of a partition waits to be healed.
-func (s *Syncer) healing(e *ring.Epochs, p int) bool {
-	return slices.ContainsFunc(s.heals.keys(), func(k replica.Key) bool { return e.Partition(k.Bucket, k.Key) == p })
+// healing returns the partitions of which a record waits to be healed.
+func (s *Syncer) healing(e *ring.Epochs) map[int]bool {
+	partitions := make(map[int]bool)
+	for _, k := range s.heals.keys() {
+		partitions[e.Partition(k.Bucket, k.Key)] = true
+	}
+	return partitions
 }
 
 // noteDamage queues a key of this node that is seen to be damaged, unless it is about to be reaped. While members change, nothing is.
@@ -106,7 +120,7 @@ func (s *Syncer) noteDamage(p int, k *replica.KeyEntry) {
 		return
 	}
 	if e := s.deps.View.Epochs(); !k.Removing || e != nil && e.Changing() {
-		s.heals.add(replica.Key{Partition: p, Bucket: k.Bucket, Key: k.Key})
+		s.Heal(replica.Key{Partition: p, Bucket: k.Bucket, Key: k.Key})
 	}
 }
 

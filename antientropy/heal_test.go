@@ -156,14 +156,11 @@ func TestAJoinerIsNotFilledFromIncompleteRecords(t *testing.T) {
 // others must keep their copies until it is healed.
 func TestAPartitionIsNotWholeBeforeItsRecordsAreHealed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := newWorld(t, worldOptions{nodes: 3, partitions: 16, n: 3, idle: true})
-		c := &change{world: w, old: w.ring}
-		c.next = c.ringOf(2, 0)
-		stays, k := w.nodes[0], w.key(0)
+		c, stays := newNarrowing(t)
+		w, k := c.world, c.key(0)
 		whole := func() bool { _, left := stays.s.Unfilled(); return !slices.Contains(left, k.Partition) }
 		w.writeAll(k, "old")
 		w.nodes[1].store.write(k, "new", true, false)
-		c.know(2, c.both(), 0, 1, 2)
 
 		c.ask(stays, w.nodes[1])
 		stays.damage(k)
@@ -201,8 +198,10 @@ func TestAnIncompleteRecordUnderRemovalHoldsUpNoJoin(t *testing.T) {
 // remove the record. Nobody drives rounds while members change.
 func TestAReapRoundHoldsUpNoHealing(t *testing.T) {
 	for name, reap := range map[string]func(*memPart, replica.Key){
-		"missed":   func(p *memPart, _ replica.Key) { p.round++ },
-		"removing": func(p *memPart, k replica.Key) { p.records[replica.Cursor{Bucket: k.Bucket, Key: k.Key}].removing = true },
+		"missed": func(p *memPart, _ replica.Key) { p.round++ },
+		"removing": func(p *memPart, k replica.Key) {
+			p.records[replica.Cursor{Bucket: k.Bucket, Key: k.Key}].removing = true
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

@@ -68,7 +68,7 @@ func (s *Syncer) tryClear(ctx context.Context, e *ring.Epochs, p int) {
 	}
 	switch {
 	case !s.wants(e, p, mark):
-	case e.FullySettled() && s.fills.complete(e, p, s.sources(e, p), since) && !s.healing(e, p):
+	case e.FullySettled() && s.fills.complete(e, p, s.sources(e, p), since) && !s.healing(e)[p]:
 		s.fills.setWhole(e, p)
 	case !e.Base().IsPrimary(p, s.deps.Self):
 		return

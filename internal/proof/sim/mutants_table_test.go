@@ -134,8 +134,8 @@ var mutants = []mutant{
 		"internal/node/epochs.go", "	case len(ps) > 0:", "	case len(ps) > 0 && !PLANTED:",
 	}, {
 		"fill-from-one", "a new owner takes a partition from one old owner only",
-		"antientropy/marks.go", "	if !e.Holds(p, s.deps.Self) || !s.marks.complete(p, s.others(e, p), since) && mark != 0 {\n		return\n	}\n	switch {\n	case !s.wants(e, p, mark):\n	case e.FullySettled() && s.fills.complete(e, p, s.sources(e, p), since) && !s.healing(e, p):",
-		"	sources, others := s.sources(e, p), s.others(e, p)\n	for _, id := range sources {\n		if one := []ring.NodeID{id}; PLANTED && s.wants(e, p, mark) && s.fills.complete(e, p, one, since) {\n			sources, others = one, one\n			break\n		}\n	}\n	if !e.Holds(p, s.deps.Self) || !s.marks.complete(p, others, since) && mark != 0 {\n		return\n	}\n	switch {\n	case !s.wants(e, p, mark):\n	case e.FullySettled() && s.fills.complete(e, p, sources, since) && !s.healing(e, p):",
+		"antientropy/marks.go", "	if !e.Holds(p, s.deps.Self) || !s.marks.complete(p, s.others(e, p), since) && mark != 0 {\n		return\n	}\n	switch {\n	case !s.wants(e, p, mark):\n	case e.FullySettled() && s.fills.complete(e, p, s.sources(e, p), since) && !s.healing(e)[p]:",
+		"	sources, others := s.sources(e, p), s.others(e, p)\n	for _, id := range sources {\n		if one := []ring.NodeID{id}; PLANTED && s.wants(e, p, mark) && s.fills.complete(e, p, one, since) {\n			sources, others = one, one\n			break\n		}\n	}\n	if !e.Holds(p, s.deps.Self) || !s.marks.complete(p, others, since) && mark != 0 {\n		return\n	}\n	switch {\n	case !s.wants(e, p, mark):\n	case e.FullySettled() && s.fills.complete(e, p, sources, since) && !s.healing(e)[p]:",
 	}, {
 		"narrow-unfilled", "who keeps a partition that gets fewer owners takes nothing over from those who lose it",
 		"ring/epochs.go", "	return slices.ContainsFunc(e.rings, func(r *Ring) bool { return r.NOf(p) > n })", "	return !PLANTED && slices.ContainsFunc(e.rings, func(r *Ring) bool { return r.NOf(p) > n })",

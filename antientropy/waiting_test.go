@@ -1,0 +1,92 @@
+package antientropy
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/ring"
+)
+
+// newNarrowing has three owners of each key, of which the first is to be the only one.
+func newNarrowing(t *testing.T) (c *change, stays *testNode) {
+	w := newWorld(t, worldOptions{nodes: 3, partitions: 16, n: 3, idle: true, opt: Options{ScrubEvery: -1}})
+	c = &change{world: w, old: w.ring}
+	c.next = c.ringOf(2, 0)
+	c.know(2, c.both(), 0, 1, 2)
+	return c, w.nodes[0]
+}
+
+// Three owners become one. A partition is whole early, while others are still to do. Then a read finds one of its records damaged, and the
+// request of the healing is lost. The node must not report that it has everything: the others would drop the only whole copies.
+func TestARecordThatIsDamagedLaterHoldsUpTheChange(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c, stays := newNarrowing(t)
+		k, later := c.key(0), c.key(1)
+		c.writeAll(k, "v")
+		stays.store.with(later.Partition, func(p *memPart) { p.unready = true })
+		c.ask(stays, c.nodes[1])
+		c.ask(stays, c.nodes[2])
+		if _, left := stays.s.Unfilled(); !slices.Equal(left, []int{later.Partition}) || k.Partition == later.Partition {
+			t.Fatalf("unfilled: %v", left)
+		}
+
+		stays.damage(k)
+		stays.s.Heal(k)
+		c.setFault(func(int, int, string) fault { return fault{lost: true} })
+		stays.s.healOne(t.Context(), stays.Epochs(), k, map[ring.NodeID]bool{})
+		c.setFault(nil)
+		stays.store.with(later.Partition, func(p *memPart) { p.unready = false })
+		c.ask(stays, c.nodes[1])
+		c.ask(stays, c.nodes[2])
+		got, _ := stays.store.Get(k)
+		if _, left := stays.s.Unfilled(); len(left) == 0 && got.Corrupt {
+			t.Fatal("the node has everything, it says, while a damaged record waits to be healed")
+		}
+		c.start()
+		c.until(time.Minute, "whole", func() bool { _, left := stays.s.Unfilled(); return len(left) == 0 })
+	})
+}
+
+// As TestAPartitionIsNotWholeBeforeItsRecordsAreHealed, but the damage has taken more records than the queue of healings holds.
+func TestAPartitionIsNotWholeWithMoreDamageThanTheQueueHolds(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c, stays := newNarrowing(t)
+		var keys []replica.Key
+		for i := range maxHeals + 100 {
+			k := c.key(i)
+			keys = append(keys, k)
+			c.writeAll(k, "old")
+			c.nodes[1].store.write(k, "new", true, false)
+			c.copyKey(k, stays, c.nodes[1]) // acknowledged with w=2
+		}
+		c.ask(stays, c.nodes[1])
+		for _, k := range keys {
+			stays.damage(k)
+		}
+		c.ask(stays, c.nodes[2])
+		for _, k := range stays.s.heals.keys() {
+			stays.s.healOne(t.Context(), stays.Epochs(), k, map[ring.NodeID]bool{})
+		}
+		stays.s.watchMarks(t.Context(), stays.Epochs())
+
+		check := func() {
+			t.Helper()
+			_, left := stays.s.Unfilled()
+			lacks := 0
+			for _, k := range keys {
+				if got, _ := stays.store.Get(k); !slices.Contains(left, k.Partition) && (got.Corrupt || string(got.Object.Siblings[0].Value) != "new") {
+					lacks++
+				}
+			}
+			if lacks > 0 {
+				t.Fatalf("whole partitions lack %d acknowledged writes; %d partitions are unfilled", lacks, len(left))
+			}
+		}
+		check()
+		c.start()
+		c.until(5*time.Minute, "whole", func() bool { _, left := stays.s.Unfilled(); return len(left) == 0 })
+		check()
+	})
+}
