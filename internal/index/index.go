@@ -55,8 +55,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Paused is told for how long a compaction has waited so that requests get the processors. nil: none waits.
 	Paused func(time.Duration)
-	// Failed is told when the disk failed a change of the tables, or a commit of Flush, on any goroutine. The index goes on, but is to be opened anew before
-	// long. nil: nobody is told.
+	// Failed is told when the disk failed a change of the tables, or a commit of Flush, on any goroutine. The index may merge no tables from then on, so
+	// commits would soon wait for ever: it is to be opened anew. nil: nobody is told.
 	Failed func(error)
 	// Tune, for tests and benchmarks, changes the settings.
 	Tune func(*Settings)
@@ -196,6 +196,7 @@ func (x *Index) keepDeletions() {
 
 func (x *Index) close() error {
 	defer x.merges.close()
+	x.merges.letGo()
 	return x.db.Close()
 }
 

@@ -14,8 +14,11 @@ const (
 	// next one then, and without a lock. Its other arguments are the keys of the table, those left out, and how long it took.
 	tableMerged = "[%d] LOG Compact. Added"
 	mergeDone   = "[Compactor: %d] Compaction for level: %d DONE"
-	mergeFailed = "[Compactor: %d] LOG Compact FAILED"
+	mergeFailed = "[Compactor: %d] LOG Compact FAILED" // and the error
 )
+
+// flushFailed is how badger's line begins when it could not write a memtable to a table. Its argument is the error.
+const flushFailed = "error flushing memtable to disk"
 
 // logger passes badger's log lines on, and tells the index of merges and failures. What badger calls info is detail to us.
 type logger struct {
@@ -34,12 +37,17 @@ func (l logger) Infof(format string, args ...any) { l.line(slog.LevelDebug, form
 func (l logger) Errorf(format string, args ...any) {
 	l.line(slog.LevelError, format, args)
 	l.x.heard(args)
+	if strings.HasPrefix(format, flushFailed) {
+		l.x.failed(args[0].(error))
+	}
 }
 
 func (l logger) Warningf(format string, args ...any) {
 	l.line(slog.LevelWarn, format, args)
 	l.x.heard(args)
-	if strings.HasPrefix(format, mergeFailed) {
+	if strings.HasPrefix(format, mergeFailed) && l.x.merges.fail(args[0].(int)) {
+		l.x.failed(args[1].(error))
+		l.x.merges.restore()
 		l.x.merges.end(args[0].(int))
 	}
 }

@@ -61,6 +61,8 @@ func (x *Index) takeBack() error {
 		}
 		entries[i] = entry{}
 	}
-	c.listed = listingOf(entries)
+	if len(entries) > 1 { // else it may be written anew, and unchecked
+		c.listed = listingOf(entries)
+	}
 	return f.Sync()
 }

@@ -52,7 +52,7 @@ func TestManifestThatCannotBeSynced(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n := fill(t, x, heard.Load)
+		n := fillLevel0(t, x, heard.Load)
 		atOnce, _ := killed(t, image)
 		if err := x.Close(time.Minute); err != nil {
 			t.Fatal(err)
@@ -78,26 +78,32 @@ func hasDeletions(manifest string) bool {
 	return err == nil && m.Deletions > 0
 }
 
-// Every third sync of the manifest fails, while tables are written and merged beside each other.
+// fillLevel0 commits transactions until done, or until a merge is due, and then waits until done. After a failure, nothing would make room for more.
+func fillLevel0(t *testing.T, x *Index, done func() bool) int {
+	t.Helper()
+	n := fill(t, x, func() bool { return done() || x.tables().Level0Tables >= chosen().Level0 })
+	await(t, "the failure", done)
+	return n
+}
+
+// Every other sync of the manifest fails, also those of the merges that run while the index is closed.
 func TestManifestWhoseSyncsFailAgainAndAgain(t *testing.T) {
 	dir := t.TempDir()
-	var syncs, failed atomic.Int32
-	failsSync.Store(new(func(f *os.File) bool {
-		if !hasDeletions(f.Name()) || failed.Load() >= 12 || syncs.Add(1)%3 != 1 {
-			return false
-		}
-		failed.Add(1)
-		return true
-	}))
+	var syncs atomic.Int32
+	failsSync.Store(new(func(f *os.File) bool { return (syncs.Load() > 0 || hasDeletions(f.Name())) && syncs.Add(1)%2 == 1 }))
 	defer failsSync.Store(nil)
-	x, err := Open(dir, Options{Logger: slog.New(slog.DiscardHandler), Tune: small, Failed: func(error) {}})
+	x, err := Open(dir, Options{Logger: slog.New(slog.DiscardHandler), Tune: small})
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := fill(t, x, func() bool { return failed.Load() >= 12 })
+	n := fillLevel0(t, x, func() bool { return syncs.Load() > 0 })
+	for end := n + 500; n < end; n++ { // some more tables
+		set(t, x, n)
+	}
 	if err := x.Close(time.Minute); err != nil {
 		t.Fatal(err)
 	}
+	failsSync.Store(nil)
 	if cut, err := Check(dir); cut || err != nil {
 		t.Fatal(cut, err)
 	}

@@ -29,6 +29,10 @@ const (
 // fillerKey is the key of what fills memtables. Nobody else may use it.
 var fillerKey = []byte{'z'}
 
+// lowestKey is deleted with each change of fillerKey, so that a table of fillers overlaps all others. badger brings level 0 down only as far
+// as its tables overlap, and after a start these are not in the order of their age: a deletion could overtake its value. Nobody else may use it.
+var lowestKey = []byte{0}
+
 // Memtables returns the numbers of the oldest memtable of an index and of the newest. When the oldest one has a higher number than the newest
 // had before, tables have all that was committed by then. Their names may not be on the disk yet.
 func Memtables(dir string) (oldest, newest int, err error) {
@@ -64,11 +68,11 @@ func (x *Index) Flush(ctx context.Context, goOn func() error) error {
 		if err := errors.Join(ctx.Err(), goOn()); err != nil {
 			return err
 		}
-		if err := x.update(func(t Txn) error { return t.Set(fillerKey, filler) }); err != nil {
+		if err := x.update(func(t Txn) error { return errors.Join(t.Delete(lowestKey), t.Set(fillerKey, filler)) }); err != nil {
 			return err
 		}
 	}
-	if err := x.update(func(t Txn) error { return t.Delete(fillerKey) }); err != nil {
+	if err := x.update(func(t Txn) error { return errors.Join(t.Delete(lowestKey), t.Delete(fillerKey)) }); err != nil {
 		return err
 	}
 	for deadline := time.Now().Add(flushLimit); time.Now().Before(deadline); {

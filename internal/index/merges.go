@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 	_ "unsafe" // for go:linkname
 
 	"github.com/dgraph-io/badger/v4/options"
@@ -36,15 +37,17 @@ func init() {
 	syncFile := syncManifest
 	syncManifest = func(f *os.File) error {
 		if c, ok := mergeChecks.Load(f.Name()); ok {
-			if err := c.(*mergeCheck).changed(f); err != nil {
-				return errors.Join(&fs.PathError{Op: "change", Path: f.Name(), Err: err}, syncFile(f))
+			if err := c.(*mergeCheck).changed(f, syncFile); err != nil {
+				return &fs.PathError{Op: "change", Path: f.Name(), Err: err}
 			}
+			return nil
 		}
 		return syncFile(f)
 	}
 }
 
-// mergeCheck checks the merges of one index. It lets one run at a time: the manifest does not tell whose change an entry is.
+// mergeCheck checks the merges of one index. It lets one run at a time: the manifest does not tell whose change an entry is. After a failure it lets
+// none begin, since badger would go on from a wrong picture of the manifest.
 type mergeCheck struct {
 	manifest string
 
@@ -53,8 +56,9 @@ type mergeCheck struct {
 	running   bool
 	compactor int     // of the merge that runs
 	tables    int     // that it has logged
-	listed    listing // after the last change
-	failed    bool    // a change has: the manifest in badger's memory is wrong
+	listed    listing // after the last change that was synced
+	failed    bool    // a change has: the manifest in badger's memory may be wrong
+	closing   bool    // badger waits for its compactors
 }
 
 // checkMerges begins to check the merges in a directory.
@@ -72,11 +76,19 @@ func checkMerges(dir string) (*mergeCheck, error) {
 
 func (c *mergeCheck) close() { mergeChecks.CompareAndDelete(c.manifest, c) }
 
-// merged notes that a compactor has merged the keys of a table, and is about to write it. It waits for the end of another compactor's merge.
+// letGo has merges begin also after a failure, so that badger can be closed.
+func (c *mergeCheck) letGo() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closing = true
+	c.ended.Broadcast()
+}
+
+// merged notes that a compactor has merged the keys of a table, and is about to write it. It waits until that merge may run.
 func (c *mergeCheck) merged(compactor int, keys uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.running && c.compactor != compactor {
+	for c.running && c.compactor != compactor || !c.running && c.failed && !c.closing {
 		c.ended.Wait()
 	}
 	if !c.running {
@@ -98,8 +110,49 @@ func (c *mergeCheck) end(compactor int) {
 	}
 }
 
-// changed checks the change that badger has just written to its manifest. If it is wrong, it takes it out again, and says why.
-func (c *mergeCheck) changed(f *os.File) error {
+// fail notes that a compactor's merge has failed, and reports whether it had begun. badger also gives up one that it has chosen badly.
+func (c *mergeCheck) fail(compactor int) (begun bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	begun = c.running && c.compactor == compactor
+	c.failed = c.failed || begun
+	return begun
+}
+
+// restore lists again what was listed before a merge that has failed, if that merge wrote the manifest anew. It
+// tries until it succeeds, or the index is closed.
+func (c *mergeCheck) restore() {
+	for {
+		c.mu.Lock()
+		over := c.listed == nil || c.listAgain() == nil || c.closing
+		c.mu.Unlock()
+		if over {
+			return
+		}
+		time.Sleep(time.Second)
+	}
+}
+
+func (c *mergeCheck) listAgain() error {
+	f, err := os.OpenFile(c.manifest, os.O_RDWR|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	entries, err := readEntries(f)
+	if err != nil {
+		return err
+	}
+	if back := listingOf(entries).changeTo(c.listed); len(entries) == 1 && len(back.made) > 0 {
+		if err := back.appendTo(f); err != nil {
+			return err
+		}
+	}
+	return f.Sync()
+}
+
+// changed checks and syncs the change that badger has just written to its manifest. If it is wrong, it takes it out again, and says why.
+func (c *mergeCheck) changed(f *os.File, syncFile func(*os.File) error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	entries, err := readEntries(f)
@@ -119,14 +172,16 @@ func (c *mergeCheck) changed(f *os.File) error {
 	case len(last.gone) > 0 && len(last.made) < c.tables:
 		err = errTableMissing
 	default:
-		c.listed = now
-		return nil
+		if err = syncFile(f); err == nil {
+			c.listed = now
+		}
+		return err
 	}
 	c.failed = true
 	if anew {
-		return errors.Join(err, now.changeTo(c.listed).appendTo(f))
+		return errors.Join(err, now.changeTo(c.listed).appendTo(f), syncFile(f))
 	}
-	return errors.Join(err, last.erase(f))
+	return errors.Join(err, last.erase(f), syncFile(f))
 }
 
 // eraseUncheckedMerge takes the last merge out of a manifest if all tables that it merged are still there. The process may have ended before it
@@ -150,14 +205,21 @@ func eraseUncheckedMerge(dir string) error {
 			return nil
 		}
 		before, now := listingOf(entries[:i]), listingOf(entries)
+		// After it failed to delete a table, badger merges tables again that are not listed any more.
+		e.gone = slices.DeleteFunc(e.gone, func(id uint64) bool { return before[id] == nil })
 		for _, id := range e.gone {
-			if before[id] == nil || now[id] != nil {
+			if now[id] != nil {
 				return nil
 			}
-			err := checkTable(table.NewFilename(id, dir), options.CompressionType(before[id].Compression))
-			if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errCutShort) { // badger empties a file before it removes it
+			info, err := os.Stat(table.NewFilename(id, dir))
+			if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 { // badger empties a file before it removes it
 				return nil
 			} else if err != nil {
+				return err
+			}
+		}
+		for _, id := range e.gone {
+			if err := checkTable(table.NewFilename(id, dir), options.CompressionType(before[id].Compression)); err != nil {
 				return err
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,10 +32,9 @@ func TestAMergeThatCannotWriteATable(t *testing.T) {
 	for name, size := range map[string]int64{"the only table": 64 << 20, "one of many": 256 << 10} {
 		t.Run(name, func(t *testing.T) {
 			dir, image := t.TempDir(), t.TempDir()
-			var broken, merged, heard atomic.Bool
+			var broken, heard atomic.Bool
 			written := make(chan struct{})
 			fault := func(line string) {
-				merged.CompareAndSwap(false, strings.HasSuffix(line, "DONE"))
 				if !strings.Contains(line, "LOG Compact. Added") || broken.Swap(true) {
 					return
 				}
@@ -70,9 +70,9 @@ func TestAMergeThatCannotWriteATable(t *testing.T) {
 			}
 			await(t, "tables", func() bool { oldest, newest, err := Memtables(dir); return err == nil && oldest == newest })
 			close(written)
-			await(t, "a merge", merged.Load)
-			if running := transactions(t, x); running != n || !heard.Load() {
-				t.Errorf("the index has %d of %d transactions; it has told of the failure: %v", running, n, heard.Load())
+			await(t, "the failure", heard.Load)
+			if running := transactions(t, x); running != n {
+				t.Errorf("the index has %d of %d transactions", running, n)
 			}
 			if err := x.Close(time.Minute); err != nil {
 				t.Fatal(err)
@@ -110,6 +110,56 @@ func TestMergesTakeTurns(t *testing.T) {
 	})
 }
 
+// Each try would count towards the changes after which badger writes its wrong copy of the manifest.
+func TestNoMergeBeginsAfterAFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := checkMerges("")
+		c.merged(0, 5)
+		if c.fail(1) || !c.fail(0) {
+			t.Error("only the merge of compactor 0 has begun")
+		}
+		c.end(0)
+		go c.merged(0, 5)
+		for _, closing := range []bool{false, true} {
+			if synctest.Wait(); c.running != closing {
+				t.Errorf("closing %v, running %v", closing, c.running)
+			}
+			c.letGo()
+		}
+	})
+}
+
+// A merge writes the manifest anew, and fails before the check or at the sync. Then the file cannot be opened for a while.
+func TestAManifestThatAFailedMergeWroteAnewIsRestored(t *testing.T) {
+	for _, checked := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c, _ := checkMerges(t.TempDir())
+			defer c.close()
+			away := filepath.Join(t.TempDir(), Manifest)
+			if err := c.changed(writeManifest(t, away, change(nil, 1, 2), change(nil, 3)), (*os.File).Sync); err != nil {
+				t.Fatal(err)
+			}
+			f := writeManifest(t, away, change(nil, 3, 4))
+			c.merged(0, 5)
+			if checked && c.changed(f, func(*os.File) error { return syscall.EIO }) == nil {
+				t.Error("the sync has not failed")
+			}
+			var told error
+			x := &Index{merges: c, failed: func(err error) { told = err }}
+			go logger{slog.New(slog.DiscardHandler), x}.Warningf(mergeFailed+" with error: %v", 0, syscall.EIO)
+			synctest.Wait()
+			if err := os.Rename(away, c.manifest); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			if got := listed(t, f); !slices.Equal(got, []uint64{1, 2, 3}) || told != syscall.EIO {
+				t.Errorf("checked %v: the manifest lists %v; the index has told of %v", checked, got, told)
+			}
+		})
+	}
+}
+
 // After thousands of changes, badger writes what it has in memory in place of a merge's entry.
 func TestAMergeThatWritesTheManifestAnewIsChecked(t *testing.T) {
 	for _, tt := range []struct {
@@ -125,12 +175,12 @@ func TestAMergeThatWritesTheManifestAnewIsChecked(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := t.TempDir()
 			c, _ := checkMerges("")
-			if err := c.changed(writeManifest(t, filepath.Join(dir, Manifest), change(nil, 1, 2), change(nil, 3))); err != nil {
+			if err := c.changed(writeManifest(t, filepath.Join(dir, Manifest), change(nil, 1, 2), change(nil, 3)), (*os.File).Sync); err != nil {
 				t.Fatal(err)
 			}
 			c.failed, c.tables = tt.failed, 2
 			f := writeManifest(t, filepath.Join(dir, Manifest), change(nil, tt.anew...))
-			if err := c.changed(f); !errors.Is(err, tt.want) {
+			if err := c.changed(f, (*os.File).Sync); !errors.Is(err, tt.want) {
 				t.Errorf("%v, want %v", err, tt.want)
 			}
 			want := []uint64{1, 2, 3}
@@ -149,5 +199,63 @@ func TestAMergeThatWritesTheManifestAnewIsChecked(t *testing.T) {
 				t.Errorf("the manifest lists %v, want %v", got, want)
 			}
 		})
+	}
+}
+
+// A merge lacks a table, the process ends before the check, and the disk damages the last bytes of a table that was merged. That does not show that
+// badger had begun to delete it.
+func TestADamagedTableDoesNotVouchForAnUncheckedMerge(t *testing.T) {
+	dir := t.TempDir()
+	for n := range 2 {
+		x := openTest(t, dir, small)
+		set(t, x, n)
+		if err := x.Close(time.Minute); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f, err := os.OpenFile(filepath.Join(dir, Manifest), os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if err := change([]uint64{1, 2}).appendTo(f); err != nil {
+		t.Fatal(err)
+	}
+	b, err := os.ReadFile(table.NewFilename(2, dir))
+	if err != nil {
+		t.Fatal(err)
+	}
+	b[len(b)-4] ^= 1
+	if err := os.WriteFile(table.NewFilename(2, dir), b, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if cut, err := Check(dir); !cut && err == nil {
+		count, _ := killed(t, dir)
+		t.Errorf("the directory opens with %d of 2 transactions", count)
+	}
+}
+
+// badger cannot delete a table that it has merged, keeps the merge's upper tables in use, and merges them again although the manifest lists them no
+// more. That second merge lacks a table, and the process ends before the check.
+func TestAnUncheckedMergeOfAnUnlistedTableIsTakenBack(t *testing.T) {
+	dir := t.TempDir()
+	for range 2 { // table 2 stands for what the first merge made of table 1
+		x := openTest(t, dir, small)
+		set(t, x, 0)
+		if err := x.Close(time.Minute); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f := writeManifest(t, filepath.Join(t.TempDir(), Manifest), change(nil), change(nil, 1), change([]uint64{1}, 2), change([]uint64{1, 2}))
+	for _, id := range []uint64{1, 2} {
+		if err := os.Link(table.NewFilename(id, dir), table.NewFilename(id, filepath.Dir(f.Name()))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := eraseUncheckedMerge(filepath.Dir(f.Name())); err != nil {
+		t.Fatal(err)
+	}
+	if got := listed(t, f); len(got) != 1 || got[0] != 2 {
+		t.Errorf("the manifest lists %v, want [2]", got)
 	}
 }

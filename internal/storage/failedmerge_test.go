@@ -102,3 +102,18 @@ func TestATableThatAMergeCannotWriteRevivesNothing(t *testing.T) {
 		})
 	}
 }
+
+// Else writes would wait for ever once all memtables are full.
+func TestAMemtableThatCannotBeWrittenMakesTheStoreUnhealthy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, d := openTest(t, t.TempDir(), Options{Partitions: 4, Logger: slog.New(slog.DiscardHandler), tune: smallMemTables})
+		must(t, s.flush(t.Context()))
+		synctest.Wait()
+		undo := failNextTable(t, d.data())
+		_ = s.flush(t.Context())
+		undo()
+		if s.Healthy() == nil {
+			t.Error("the store takes writes")
+		}
+	})
+}

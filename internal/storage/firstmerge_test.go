@@ -39,19 +39,24 @@ func (h *slowMerge) Handle(_ context.Context, r slog.Record) error {
 func TestADeletionOutlivesASlowFirstMerge(t *testing.T) {
 	for _, takes := range []time.Duration{0, time.Minute} {
 		t.Run(takes.String(), func(t *testing.T) {
-			for range 40 { // only compactor 0 merges within level 0, and badger draws who begins
-				now, tried := time.Now(), false
-				synctest.Test(t, func(t *testing.T) {
-					time.Sleep(time.Until(now)) // the age of a table is that of its file
-					tried = slowFirstMerge(t, takes)
-				})
-				if tried {
-					return
-				}
-			}
-			t.Fatal("compactor 1 never made the first merge")
+			untilTried(t, func(t *testing.T) bool { return slowFirstMerge(t, takes) })
 		})
 	}
+}
+
+// untilTried runs a story in bubbles until it reports that compactor 1 has made the first merge.
+func untilTried(t *testing.T, story func(*testing.T) bool) {
+	for range 40 { // only compactor 0 merges within level 0, and badger draws who begins
+		now, tried := time.Now(), false
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(time.Until(now)) // the age of a table is that of its file
+			tried = story(t)
+		})
+		if tried {
+			return
+		}
+	}
+	t.Fatal("compactor 1 never made the first merge")
 }
 
 func slowFirstMerge(t *testing.T, takes time.Duration) (tried bool) {

@@ -32,7 +32,7 @@ const (
 //	d | partition                                          the partition is being dropped
 //	n                                                      the buckets that have partitions of their own
 //	j                                                      what of the journal the index knows
-//	z                                                      nothing: package index uses it
+//	z, and the byte 0                                      nothing: package index uses them
 //
 // The partition has two bytes, big endian: a slice of the hash space is one contiguous range, and in it a bucket's keys
 // are in byte order. A bucket has no 0 byte, so none is a prefix of another. Where a bucket has partitions of its own, g, k
