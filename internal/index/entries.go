@@ -3,6 +3,7 @@ package index
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"hash/crc32"
 	"io"
 	"math"
@@ -25,20 +26,25 @@ type entry struct {
 	gone   []uint64
 }
 
-// readEntries returns the entries of a manifest, but for a last one that is not whole.
-func readEntries(f *os.File) (entries []entry, err error) {
-	b, err := io.ReadAll(io.NewSectionReader(f, 0, math.MaxInt64))
+func (e entry) end() int64 { return e.at + manifestHeader + int64(e.length) }
+
+// readEntries returns the entries of a manifest from an offset on, but for a last one that is not whole.
+func readEntries(f *os.File, from int64) (entries []entry, err error) {
+	b, err := io.ReadAll(io.NewSectionReader(f, from, math.MaxInt64-from))
 	if err != nil {
 		return nil, err
 	}
-	for at := manifestStart; at+manifestHeader <= len(b); {
-		body := b[at+manifestHeader:]
-		e := entry{at: int64(at), length: int(binary.BigEndian.Uint32(b[at:]))}
-		if e.length > len(body) {
+	for len(b) >= manifestHeader {
+		e := entry{at: from, length: int(binary.BigEndian.Uint32(b))}
+		if e.length > len(b)-manifestHeader {
 			break
 		}
+		body := b[manifestHeader:][:e.length]
+		if binary.BigEndian.Uint32(b[4:]) != checksum(body) {
+			return nil, fmt.Errorf("%s: the entry at %d does not match its checksum", f.Name(), e.at)
+		}
 		var set pb.ManifestChangeSet
-		if err := proto.Unmarshal(body[:e.length], &set); err != nil {
+		if err := proto.Unmarshal(body, &set); err != nil {
 			return nil, err
 		}
 		for _, c := range set.Changes {
@@ -49,7 +55,7 @@ func readEntries(f *os.File) (entries []entry, err error) {
 			}
 		}
 		entries = append(entries, e)
-		at += manifestHeader + e.length
+		from, b = e.end(), b[manifestHeader+e.length:]
 	}
 	return entries, nil
 }
@@ -60,29 +66,33 @@ type listing map[uint64]*pb.ManifestChange
 func listingOf(entries []entry) listing {
 	l := make(listing)
 	for _, e := range entries {
-		for _, c := range e.made {
-			l[c.Id] = c
-		}
-		for _, id := range e.gone {
-			delete(l, id)
-		}
+		l.apply(e)
 	}
 	return l
 }
 
+func (l listing) apply(e entry) {
+	for _, c := range e.made {
+		l[c.Id] = c
+	}
+	for _, id := range e.gone {
+		delete(l, id)
+	}
+}
+
 // changeTo returns the change that makes another listing of this one.
-func (l listing) changeTo(other listing) (e entry) {
+func (l listing) changeTo(other listing) (made []*pb.ManifestChange, gone []uint64) {
 	for id, c := range other {
 		if l[id] == nil {
-			e.made = append(e.made, c)
+			made = append(made, c)
 		}
 	}
 	for id := range l {
 		if other[id] == nil {
-			e.gone = append(e.gone, id)
+			gone = append(gone, id)
 		}
 	}
-	return e
+	return made, gone
 }
 
 // appendTo writes the entry at the position of f.
@@ -99,7 +109,7 @@ func (e entry) appendTo(f *os.File) error {
 	return err
 }
 
-// erase replaces the entry by one of the same length that changes nothing, since badger writes on behind it.
+// erase replaces the entry by one of the same length that changes nothing, since others may follow it.
 func (e entry) erase(f *os.File) error {
 	_, err := f.WriteAt(emptyEntry(e.length), e.at)
 	return err
@@ -117,6 +127,8 @@ func emptyEntry(length int) []byte {
 
 func withHeader(body []byte) []byte {
 	b := binary.BigEndian.AppendUint32(nil, uint32(len(body)))
-	b = binary.BigEndian.AppendUint32(b, crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)))
+	b = binary.BigEndian.AppendUint32(b, checksum(body))
 	return append(b, body...)
 }
+
+func checksum(body []byte) uint32 { return crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)) }

@@ -20,6 +20,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"os"
 	"runtime"
 	"runtime/debug"
 	"sync"
@@ -32,9 +33,9 @@ import (
 
 // Index is safe for concurrent use.
 type Index struct {
-	db     *badger.DB
-	pace   *pace // nil: compactions do not pause
-	merges *mergeCheck
+	db      *badger.DB
+	pace    *pace // nil: compactions do not pause
+	changes *changeCheck
 
 	first        Txn // see keepDeletions
 	discardFirst sync.Once
@@ -74,6 +75,7 @@ type Settings struct {
 	LevelFactor        int // how much larger each level is than the one above it
 	TableFactor        int // and its tables
 	Compactors         int
+	SyncManifest       func(*os.File) error // tests have it fail
 }
 
 const (
@@ -90,6 +92,7 @@ func chosen() Settings {
 	return Settings{
 		Memtable: LeastMemtable + rand.Int64N(mostMemtable-LeastMemtable), Memtables: 3, LargestValue: 640 << 10,
 		Level0: 8, Level0Most: 24, BaseLevel: 128 << 20, BaseTable: 2 << 20, Block: blockSize, LevelFactor: 10, TableFactor: 2, Compactors: 2,
+		SyncManifest: (*os.File).Sync,
 	}
 }
 
@@ -151,20 +154,21 @@ func WriteLogs(path string, log *slog.Logger) error {
 
 // open turns badger's panics, its answer to some damaged files, into errors.
 func open(path string, s Settings, o Options) (x *Index, err error) {
-	merges, err := checkMerges(path)
+	changes, err := checkChanges(path)
 	if err != nil {
 		return nil, err
 	}
+	changes.syncFile = s.SyncManifest
 	defer func() {
 		if r := recover(); r != nil {
 			o.Logger.Error("badger panicked while opening", "op", "open", "panic", r, "stack", string(debug.Stack()))
 			x, err = nil, fmt.Errorf("badger panicked: %v", r)
 		}
 		if err != nil {
-			merges.close()
+			changes.close()
 		}
 	}()
-	x = &Index{merges: merges, closed: make(chan struct{}), failed: o.Failed}
+	x = &Index{changes: changes, closed: make(chan struct{}), failed: o.Failed}
 	if x.failed == nil {
 		x.failed = func(error) {}
 	}
@@ -195,8 +199,8 @@ func (x *Index) keepDeletions() {
 }
 
 func (x *Index) close() error {
-	defer x.merges.close()
-	x.merges.letGo()
+	defer x.changes.close()
+	x.changes.letGo()
 	return x.db.Close()
 }
 

@@ -36,19 +36,19 @@ func (l logger) Infof(format string, args ...any) { l.line(slog.LevelDebug, form
 
 func (l logger) Errorf(format string, args ...any) {
 	l.line(slog.LevelError, format, args)
-	l.x.heard(args)
 	if strings.HasPrefix(format, flushFailed) {
+		l.x.changes.fail()
 		l.x.failed(args[0].(error))
 	}
 }
 
 func (l logger) Warningf(format string, args ...any) {
 	l.line(slog.LevelWarn, format, args)
-	l.x.heard(args)
-	if strings.HasPrefix(format, mergeFailed) && l.x.merges.fail(args[0].(int)) {
+	if strings.HasPrefix(format, mergeFailed) && l.x.changes.runs(args[0].(int)) {
+		l.x.changes.fail()
 		l.x.failed(args[1].(error))
-		l.x.merges.restore()
-		l.x.merges.end(args[0].(int))
+		l.x.changes.restore()
+		l.x.changes.end(args[0].(int))
 	}
 }
 
@@ -56,10 +56,10 @@ func (l logger) Debugf(format string, args ...any) {
 	l.line(slog.LevelDebug-4, format, args)
 	switch {
 	case strings.HasPrefix(format, mergeDone):
-		l.x.merges.end(args[0].(int))
+		l.x.changes.end(args[0].(int))
 	case strings.HasPrefix(format, tableMerged):
 		l.x.keepDeletions()
-		l.x.merges.merged(args[0].(int), args[1].(uint64))
+		l.x.changes.merged(args[0].(int), args[1].(uint64))
 		if l.x.pace != nil {
 			l.x.pace.pause(args[3].(time.Duration))
 		}

@@ -2,67 +2,158 @@ package index
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 
+	"github.com/dgraph-io/badger/v4/options"
 	"github.com/dgraph-io/badger/v4/pb"
 	"github.com/dgraph-io/badger/v4/table"
 )
 
-// When badger cannot sync its manifest after a change, it deletes the tables that the change made, and tries again with new ones. But the
-// manifest has the change from then on: it lists tables that are gone, and not those that were to be merged. No later start could open
-// the directory. So takeBack takes the change out of the file. The manifest that badger has in memory
-// stays wrong: the index is to be opened anew before long.
+var errTorn = errors.New("the manifest has an entry that was written in part")
 
-// heard gets the arguments of what badger logs of a failure, on the goroutine that failed. When the manifest could not be written, badger has
-// deleted the tables by then.
-func (x *Index) heard(args []any) {
-	for _, arg := range args {
-		err, _ := arg.(error)
-		if failed, ok := errors.AsType[*fs.PathError](err); ok && filepath.Base(failed.Path) == Manifest && x.opened.Load() {
-			x.failed(errors.Join(err, x.takeBack()))
-			return
-		}
-	}
+// manifest is what badger's manifest had after the last change that was accepted. badger writes a change to the file before it knows that the change
+// succeeds, and leaves it there if it does not. So the index takes it back.
+type manifest struct {
+	path   string
+	file   *os.File // badger's; nil before the first change
+	end    int64
+	listed listing
 }
 
-// takeBack takes the changes out of the manifest whose tables badger has deleted since it could not sync them.
-func (x *Index) takeBack() error {
-	c := x.merges
-	c.mu.Lock() // so badger acts on no further change, and deletes no table that the manifest lists
-	defer c.mu.Unlock()
-	c.failed = true
-	f, err := os.OpenFile(c.manifest, os.O_RDWR, 0)
+// loadManifest reads the manifest of a directory that badger has not opened yet.
+func loadManifest(path string) (*manifest, error) {
+	m := &manifest{path: path, end: manifestStart, listed: listing{}}
+	f, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		m.end += manifestHeader // badger begins one with an empty entry
+		return m, nil
+	} else if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	entries, err := readEntries(f, manifestStart)
+	if len(entries) > 0 {
+		m.end, m.listed = entries[len(entries)-1].end(), listingOf(entries)
+	}
+	return m, err
+}
+
+// anew reports whether badger has written all tables to a new file, as it does after thousands of changes.
+func (m *manifest) anew(f *os.File) bool { return m.file != nil && m.file != f }
+
+// written returns the change that badger has just written to f.
+func (m *manifest) written(f *os.File) (entry, error) {
+	from := m.end
+	if m.anew(f) {
+		from = manifestStart
+	}
+	entries, err := readEntries(f, from)
+	if err != nil {
+		return entry{}, err
+	}
+	end, err := f.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return entry{}, err
+	}
+	if len(entries) != 1 || entries[0].end() != end {
+		return entry{}, errTorn
+	}
+	e := entries[0]
+	if m.anew(f) {
+		e.made, e.gone = m.listed.changeTo(listingOf(entries))
+	}
+	return e, nil
+}
+
+// accept notes that a change stays.
+func (m *manifest) accept(f *os.File, e entry) {
+	m.file, m.end = f, e.end()
+	m.listed.apply(e)
+}
+
+// takeBack undoes what badger has written to f since the last change that was accepted, and has badger write on from there.
+func (m *manifest) takeBack(f *os.File) (err error) {
+	if m.anew(f) {
+		if err = m.restore(); err == nil {
+			m.file = f
+			m.end, err = f.Seek(0, io.SeekEnd)
+		}
+		return err
+	}
+	if err := f.Truncate(m.end); err != nil {
+		return err
+	}
+	_, err = f.Seek(m.end, io.SeekStart)
+	return err
+}
+
+// restore has a manifest that was written anew, and not accepted, list the tables again that were listed before. It leaves any other as it is.
+func (m *manifest) restore() error {
+	f, err := os.OpenFile(m.path, os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	entries, err := readEntries(f)
+	entries, err := readEntries(f, manifestStart)
 	if err != nil {
 		return err
 	}
-	listed := listingOf(entries)
-	for _, t := range x.db.Tables() {
-		delete(listed, t.ID) // if its file is gone, that is another damage
-	}
-	exists := func(t *pb.ManifestChange) bool {
-		info, err := os.Stat(table.NewFilename(t.Id, filepath.Dir(c.manifest)))
-		// badger empties a file before it removes it.
-		return listed[t.Id] == nil || !errors.Is(err, fs.ErrNotExist) && (err != nil || info.Size() > 0)
-	}
-	for i, e := range entries {
-		if i == 0 || len(e.made) == 0 || slices.ContainsFunc(e.made, exists) {
-			continue
-		}
-		if err := e.erase(f); err != nil {
+	var back entry
+	if back.made, back.gone = listingOf(entries).changeTo(m.listed); len(entries) == 1 && len(back.made)+len(back.gone) > 0 {
+		if _, err := f.Seek(entries[0].end(), io.SeekStart); err != nil { // over what an earlier try has left
 			return err
 		}
-		entries[i] = entry{}
-	}
-	if len(entries) > 1 { // else it may be written anew, and unchecked
-		c.listed = listingOf(entries)
+		if err := back.appendTo(f); err != nil {
+			return err
+		}
 	}
 	return f.Sync()
+}
+
+// eraseUncheckedMerge takes the last merge out of a manifest if all tables that it merged are still there. The process may have ended before it
+// had checked that merge. If it was whole, badger only does the work again.
+func eraseUncheckedMerge(dir string) error {
+	f, err := os.OpenFile(filepath.Join(dir, Manifest), os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	entries, err := readEntries(f, manifestStart)
+	if err != nil {
+		return err
+	}
+	for i, e := range slices.Backward(entries) {
+		if len(e.gone) == 0 {
+			continue
+		}
+		// A merge makes tables with higher numbers. An entry that lists older ones again takes a merge back.
+		if slices.ContainsFunc(e.made, func(c *pb.ManifestChange) bool { return c.Id < slices.Max(e.gone) }) {
+			return nil
+		}
+		before, now := listingOf(entries[:i]), listingOf(entries)
+		// After it failed to delete a table, badger merges tables again that are not listed any more.
+		e.gone = slices.DeleteFunc(e.gone, func(id uint64) bool { return before[id] == nil })
+		for _, id := range e.gone {
+			if now[id] != nil {
+				return nil
+			}
+			info, err := os.Stat(table.NewFilename(id, dir))
+			if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 { // badger empties a file before it removes it
+				return nil
+			} else if err != nil {
+				return err
+			}
+		}
+		for _, id := range e.gone {
+			if err := checkTable(table.NewFilename(id, dir), options.CompressionType(before[id].Compression)); err != nil {
+				return err
+			}
+		}
+		return errors.Join(e.erase(f), f.Sync())
+	}
+	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -16,14 +15,15 @@ import (
 	"github.com/dgraph-io/badger/v4/pb"
 )
 
-// failsSync tells whether the sync of a manifest is to fail. nil: none does.
+// failsSync is asked before a change is checked, and tells whether the sync of the manifest is to fail. nil: none does.
 var failsSync atomic.Pointer[func(*os.File) bool]
 
 func init() { // before badger runs, whose goroutines may outlive a test
 	sync := syncManifest
 	syncManifest = func(f *os.File) error {
-		if fails := failsSync.Load(); fails != nil && filepath.Base(f.Name()) == Manifest && (*fails)(f) {
-			return &os.PathError{Op: "sync", Path: f.Name(), Err: syscall.EIO}
+		if fails := failsSync.Load(); fails != nil && (*fails)(f) {
+			c, _ := changeChecks.Load(f.Name())
+			return c.(*changeCheck).changed(f, func(*os.File) error { return syscall.EIO })
 		}
 		return sync(f)
 	}
@@ -42,7 +42,7 @@ func TestManifestThatCannotBeSynced(t *testing.T) {
 			if !errors.Is(err, syscall.EIO) {
 				t.Error(err)
 			}
-			if !heard.Load() { // badger logs a merge that failed twice
+			if !heard.Load() {
 				if err := copyTables(dir, image); err != nil {
 					t.Error(err)
 				}
@@ -112,19 +112,57 @@ func TestManifestWhoseSyncsFailAgainAndAgain(t *testing.T) {
 	}
 }
 
-// badger writes its manifest anew, as one entry, and deletes the tables of the merge because the sync fails. Without that entry, the directory would
-// open as an empty one.
-func TestAManifestThatWasWrittenAnewIsNotTakenBack(t *testing.T) {
-	x := openTest(t, t.TempDir(), small)
-	for left, entries := range [][]entry{{{}, change(nil, 7)}, {change(nil, 7)}} {
-		f := writeManifest(t, x.merges.manifest, entries...)
-		if err := x.takeBack(); err != nil {
-			t.Fatal(err)
+// badger could write an entry only in part, and writes the next one behind it. That one fails, and both are gone when it tries again.
+func TestAnEntryThatWasWrittenInPart(t *testing.T) {
+	whole := withHeader(make([]byte, 20))
+	for n := 1; n < len(whole); n++ {
+		c, f := checked(t, change(nil, 1))
+		_, err := f.Write(whole[:n])
+		for _, fails := range []bool{true, false} {
+			if err := errors.Join(err, change(nil, 2, 3, 4, 5).appendTo(f)); err != nil {
+				t.Fatal(err)
+			}
+			if err := c.changed(f, (*os.File).Sync); (err != nil) != fails {
+				t.Errorf("%d bytes: %v", n, err)
+			}
 		}
-		if got := listed(t, f); len(got) != left {
-			t.Errorf("of %d entries, tables %v are left", len(entries), got)
+		if got := listed(t, f); !slices.Equal(got, []uint64{1, 2, 3, 4, 5}) {
+			t.Errorf("%d bytes: the manifest lists %v", n, got)
 		}
 	}
+}
+
+// A start takes back a merge that could not be taken back before, unless another change hides it.
+func TestNoChangeFollowsOneThatStays(t *testing.T) {
+	c, f := checked(t, change(nil, 1))
+	c.merged(0, 5)
+	if err := change([]uint64{1}).appendTo(f); err != nil {
+		t.Fatal(err)
+	}
+	allowOnly(t, f, os.O_RDONLY)
+	if err := c.changed(f, (*os.File).Sync); !errors.Is(err, errTableMissing) {
+		t.Error(err)
+	}
+	if err := change(nil, 2).appendTo(f); !errors.Is(err, os.ErrClosed) {
+		t.Errorf("the next change: %v", err)
+	}
+}
+
+// checked returns the check of a new directory, and its manifest, after some changes.
+func checked(t *testing.T, changes ...entry) (*changeCheck, *os.File) {
+	t.Helper()
+	c, err := checkChanges(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.close)
+	f := writeManifest(t, c.manifest.path, entry{})
+	for _, e := range changes {
+		if err := errors.Join(e.appendTo(f), c.changed(f, (*os.File).Sync)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return c, f
 }
 
 func change(gone []uint64, made ...uint64) (e entry) {
@@ -155,7 +193,7 @@ func writeManifest(t *testing.T, path string, entries ...entry) *os.File {
 
 func listed(t *testing.T, manifest *os.File) []uint64 {
 	t.Helper()
-	entries, err := readEntries(manifest)
+	entries, err := readEntries(manifest, manifestStart)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -39,11 +39,7 @@ func TestAMergeThatCannotWriteATable(t *testing.T) {
 					return
 				}
 				<-written // no memtable takes the name
-				tables, _ := filepath.Glob(filepath.Join(dir, "*.sst"))
-				last, _ := table.ParseFileID(slices.Max(tables))
-				if err := os.WriteFile(table.NewFilename(last+1, dir), nil, 0o600); err != nil {
-					t.Error(err)
-				}
+				takeNextName(t, dir)
 			}
 			copied := false
 			failsSync.Store(new(func(f *os.File) bool {
@@ -92,7 +88,7 @@ func TestAMergeThatCannotWriteATable(t *testing.T) {
 
 func TestMergesTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := checkMerges("")
+		c, _ := checkChanges("")
 		c.merged(0, 5)
 		for _, keys := range []uint64{5, 0, 5} { // a table without keys is not written
 			go c.merged(1, keys)
@@ -113,11 +109,9 @@ func TestMergesTakeTurns(t *testing.T) {
 // Each try would count towards the changes after which badger writes its wrong copy of the manifest.
 func TestNoMergeBeginsAfterAFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := checkMerges("")
+		c, _ := checkChanges("")
 		c.merged(0, 5)
-		if c.fail(1) || !c.fail(0) {
-			t.Error("only the merge of compactor 0 has begun")
-		}
+		c.fail()
 		c.end(0)
 		go c.merged(0, 5)
 		for _, closing := range []bool{false, true} {
@@ -129,35 +123,34 @@ func TestNoMergeBeginsAfterAFailure(t *testing.T) {
 	})
 }
 
-// A merge writes the manifest anew, and fails before the check or at the sync. Then the file cannot be opened for a while.
+// A merge writes the manifest anew, and fails before the check. Then the file cannot be opened for a while.
 func TestAManifestThatAFailedMergeWroteAnewIsRestored(t *testing.T) {
-	for _, checked := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			c, _ := checkMerges(t.TempDir())
-			defer c.close()
-			away := filepath.Join(t.TempDir(), Manifest)
-			if err := c.changed(writeManifest(t, away, change(nil, 1, 2), change(nil, 3)), (*os.File).Sync); err != nil {
-				t.Fatal(err)
-			}
-			f := writeManifest(t, away, change(nil, 3, 4))
-			c.merged(0, 5)
-			if checked && c.changed(f, func(*os.File) error { return syscall.EIO }) == nil {
-				t.Error("the sync has not failed")
-			}
-			var told error
-			x := &Index{merges: c, failed: func(err error) { told = err }}
-			go logger{slog.New(slog.DiscardHandler), x}.Warningf(mergeFailed+" with error: %v", 0, syscall.EIO)
-			synctest.Wait()
-			if err := os.Rename(away, c.manifest); err != nil {
-				t.Fatal(err)
-			}
-			time.Sleep(time.Minute)
-			synctest.Wait()
-			if got := listed(t, f); !slices.Equal(got, []uint64{1, 2, 3}) || told != syscall.EIO {
-				t.Errorf("checked %v: the manifest lists %v; the index has told of %v", checked, got, told)
-			}
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := checked(t, change(nil, 1, 2), change(nil, 3))
+		away := filepath.Join(t.TempDir(), Manifest)
+		f := writeManifest(t, away, change(nil, 3, 4))
+		if err := os.Remove(c.manifest.path); err != nil {
+			t.Fatal(err)
+		}
+		c.merged(0, 5)
+		var told error
+		x := &Index{changes: c, failed: func(err error) { told = err }}
+		log := logger{slog.New(slog.DiscardHandler), x}
+		log.Warningf(mergeFailed+" with error: %v", 1, errors.New("before its first table"))
+		if told != nil {
+			t.Errorf("the index has told of %v", told)
+		}
+		go log.Warningf(mergeFailed+" with error: %v", 0, syscall.EIO)
+		synctest.Wait()
+		if err := os.Rename(away, c.manifest.path); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		if got := listed(t, f); !slices.Equal(got, []uint64{1, 2, 3}) || told != syscall.EIO {
+			t.Errorf("the manifest lists %v; the index has told of %v", got, told)
+		}
+	})
 }
 
 // After thousands of changes, badger writes what it has in memory in place of a merge's entry.
@@ -173,11 +166,8 @@ func TestAMergeThatWritesTheManifestAnewIsChecked(t *testing.T) {
 		{"with a table of a failed change", true, []uint64{3, 6, 9}, errWrongListing},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			dir := t.TempDir()
-			c, _ := checkMerges("")
-			if err := c.changed(writeManifest(t, filepath.Join(dir, Manifest), change(nil, 1, 2), change(nil, 3)), (*os.File).Sync); err != nil {
-				t.Fatal(err)
-			}
+			c, _ := checked(t, change(nil, 1, 2), change(nil, 3))
+			dir := filepath.Dir(c.manifest.path)
 			c.failed, c.tables = tt.failed, 2
 			f := writeManifest(t, filepath.Join(dir, Manifest), change(nil, tt.anew...))
 			if err := c.changed(f, (*os.File).Sync); !errors.Is(err, tt.want) {

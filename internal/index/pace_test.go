@@ -20,8 +20,8 @@ func TestPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		paused, sum := total()
 		p := newPace(2, paused)
-		merges, _ := checkMerges("")
-		log := logger{slog.New(slog.DiscardHandler), &Index{pace: p, merges: merges}}
+		changes, _ := checkChanges("")
+		log := logger{slog.New(slog.DiscardHandler), &Index{pace: p, changes: changes}}
 		begin := time.Now()
 		var wg sync.WaitGroup
 		for range 3 {

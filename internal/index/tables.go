@@ -52,7 +52,7 @@ func Check(dir string) (cut bool, err error) {
 	if err := eraseUncheckedMerge(dir); err != nil {
 		return false, err
 	}
-	entries, err := readEntries(f)
+	entries, err := readEntries(f, manifestStart)
 	if err != nil {
 		return false, err
 	}

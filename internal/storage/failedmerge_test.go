@@ -45,7 +45,9 @@ func openMerging(t *testing.T, tune func(*index.Settings)) (s *Store, d *Dir, me
 		h.goOn <- struct{}{}
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		h.first = sync.Once{}
+		if !fault { // else badger's next try would be held up while the index is closed
+			h.first = sync.Once{}
+		}
 		if err := s.Healthy(); fault != (err != nil) {
 			t.Errorf("fault %v, and the store says: %v", fault, err)
 		}

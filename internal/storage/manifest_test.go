@@ -3,45 +3,31 @@ package storage
 import (
 	"errors"
 	"os"
-	"path/filepath"
 	"sync/atomic"
 	"syscall"
 	"testing"
-	_ "unsafe" // for go:linkname
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
 )
 
-//go:linkname syncManifest github.com/dgraph-io/badger/v4.syncFunc
-var syncManifest func(*os.File) error
-
-// manifestFails is how many of the next syncs of an index's manifest fail.
-var manifestFails atomic.Int32
-
-func init() { // before badger runs, which goes on by itself where a store is left open
-	sync := syncManifest
-	syncManifest = func(f *os.File) error {
-		if filepath.Base(f.Name()) == index.Manifest && manifestFails.Add(-1) >= 0 {
-			return &os.PathError{Op: "sync", Path: f.Name(), Err: syscall.EIO}
+// failManifest has the first sync of the index's manifest fail.
+func failManifest(o *index.Settings) {
+	var failed atomic.Bool
+	o.SyncManifest = func(f *os.File) error {
+		if !failed.Swap(true) {
+			return syscall.EIO
 		}
-		return sync(f)
+		return f.Sync()
 	}
-}
-
-// failManifest has the next syncs of the index's manifest fail.
-func failManifest(t *testing.T, times int32) {
-	manifestFails.Store(times)
-	t.Cleanup(func() { manifestFails.Store(0) })
 }
 
 // The disk fails the index while it writes a table. The store says so at once, and takes no more writes. The next start has everything.
 func TestIndexOnADiskThatFailsOnce(t *testing.T) {
 	path, image := t.TempDir(), t.TempDir()
-	s, _ := openTest(t, path, Options{Partitions: 4})
+	s, _ := openTest(t, path, Options{Partitions: 4, tune: failManifest})
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
 	put(t, s, k, "v")
-	failManifest(t, 1)
 	_ = s.flush(t.Context())
 	if err := s.Healthy(); !errors.Is(err, ErrUnhealthy) || !errors.Is(err, syscall.EIO) {
 		t.Errorf("healthy: %v", err)
@@ -68,8 +54,7 @@ func TestStartOnADiskThatFails(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	failManifest(t, 1)
-	o := Options{Partitions: 4, Commit: func(func() error) error { return syscall.EIO }}
+	o := Options{Partitions: 4, tune: failManifest, Commit: func(func() error) error { return syscall.EIO }}
 	if _, err := Open(d, o); !errors.Is(err, syscall.EIO) {
 		t.Errorf("opened on a broken disk: %v", err)
 	}
