@@ -127,6 +127,9 @@ func eraseUncheckedMerge(dir string) error {
 		return err
 	}
 	for i, e := range slices.Backward(entries) {
+		if len(e.gone)+len(e.made) == 0 { // a start has seen to all before it
+			return nil
+		}
 		if len(e.gone) == 0 {
 			continue
 		}
@@ -143,6 +146,9 @@ func eraseUncheckedMerge(dir string) error {
 			}
 			info, err := os.Stat(table.NewFilename(id, dir))
 			if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 { // badger empties a file before it removes it
+				if len(e.made) == 0 { // badger may use the numbers of the merged tables again
+					return seal(f, entries[len(entries)-1].end())
+				}
 				return nil
 			} else if err != nil {
 				return err
@@ -156,4 +162,14 @@ func eraseUncheckedMerge(dir string) error {
 		return errors.Join(e.erase(f), f.Sync())
 	}
 	return nil
+}
+
+// seal appends an entry that changes nothing to a manifest whose entries end at end. It leaves one that ends within an entry, which the caller has
+// yet to note.
+func seal(f *os.File, end int64) error {
+	if size, err := f.Seek(0, io.SeekEnd); err != nil || size != end {
+		return err
+	}
+	_, err := f.Write(emptyEntry(2))
+	return errors.Join(err, f.Sync())
 }

@@ -30,13 +30,33 @@ func (s *Store) halt() bool {
 	return true
 }
 
+// haltOrGiveUp is halt, but does not wait for ever once the index has failed: a commit may wait for a merge that never begins.
+func (s *Store) haltOrGiveUp() (did, gaveUp bool) {
+	halted := make(chan bool, 1)
+	go func() { halted <- s.halt() }()
+	for {
+		select {
+		case did := <-halted:
+			return did, false
+		case <-time.After(closeLimit):
+			if s.broken.Load() {
+				return true, true
+			}
+		}
+	}
+}
+
 // Close answers what is queued, closes the index and durably marks a clean stop. Later calls return ErrClosed.
 func (s *Store) Close() error {
-	if !s.halt() {
+	halted, gaveUp := s.haltOrGiveUp()
+	if !halted {
 		return ErrClosed
 	}
 	defer s.dir.end()
 	s.unregister()
+	if gaveUp {
+		return nil // that commit holds the journal; the reason was logged
+	}
 	var told error
 	if s.Healthy() == nil && s.dir.disk == nil && !s.keepsNothing() {
 		told = s.tellEnd()
@@ -89,7 +109,7 @@ func (s *Store) closeIndex() error {
 	if s.journal != nil { // else it could not be opened
 		err = errors.Join(s.journal.syncAll(), s.journal.close()) // the shards have ended
 	}
-	if !s.keepsNothing() && (err != nil || s.broken.Load()) {
+	if !s.keepsNothing() && (err != nil || s.broken.Load() || s.Healthy() != nil) { // without tellEnd, its last table might overlap no other
 		return err
 	}
 	closed := s.index.Close(closeLimit)
