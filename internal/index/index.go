@@ -37,10 +37,10 @@ type Index struct {
 	pace    *pace // nil: compactions do not pause
 	changes *changeCheck
 
-	first        Txn // see keepDeletions
-	discardFirst sync.Once
+	shared  []byte // see Options
+	first   Txn    // see keepDeletions
+	keeping atomic.Bool
 
-	opened atomic.Bool
 	failed func(error) // see Options
 
 	committing   sync.RWMutex // held shared by commits
@@ -59,6 +59,10 @@ type Options struct {
 	// Failed is told when the disk failed a change of the tables, or a commit of Flush, on any goroutine. The index may merge no tables from then on, so
 	// commits would soon wait for ever: it is to be opened anew. nil: nobody is told.
 	Failed func(error)
+	// Shared is a key that the caller sets at least once in each memtable that it fills. Without one, a deletion may be dropped before its value.
+	Shared []byte
+	// Room is asked before Open merges tables, with the bytes that this may take. Its error ends Open. nil: there is room.
+	Room func(bytes uint64) error
 	// Tune, for tests and benchmarks, changes the settings.
 	Tune func(*Settings)
 }
@@ -127,6 +131,11 @@ func Open(path string, o Options) (*Index, error) {
 	if o.Tune != nil {
 		o.Tune(&s)
 	}
+	if path != "" && o.Shared != nil {
+		if err := bringDownStrays(path, s, o); err != nil {
+			return nil, err
+		}
+	}
 	return open(path, s, o)
 }
 
@@ -152,8 +161,19 @@ func WriteLogs(path string, log *slog.Logger) error {
 	return x.close()
 }
 
-// open turns badger's panics, its answer to some damaged files, into errors.
-func open(path string, s Settings, o Options) (x *Index, err error) {
+func open(path string, s Settings, o Options) (*Index, error) {
+	x, err := openBy(path, s, o, badger.Open)
+	if err != nil {
+		return nil, err
+	}
+	x.first = x.Snapshot()
+	x.keeping.Store(true)
+	x.keepDeletions()
+	return x, nil
+}
+
+// openBy turns badger's panics, its answer to some damaged files, into errors.
+func openBy(path string, s Settings, o Options, openDB func(badger.Options) (*badger.DB, error)) (x *Index, err error) {
 	changes, err := checkChanges(path)
 	if err != nil {
 		return nil, err
@@ -168,34 +188,20 @@ func open(path string, s Settings, o Options) (x *Index, err error) {
 			changes.close()
 		}
 	}()
-	x = &Index{changes: changes, closed: make(chan struct{}), failed: o.Failed}
+	x = &Index{changes: changes, closed: make(chan struct{}), failed: o.Failed, shared: o.Shared}
 	if x.failed == nil {
 		x.failed = func(error) {}
 	}
 	if o.Paused != nil {
 		x.pace = newPace(runtime.GOMAXPROCS(0), o.Paused)
 	}
-	if x.db, err = badger.Open(s.options(path).WithLogger(logger{o.Logger, x})); err != nil {
+	if x.db, err = openDB(s.options(path).WithLogger(logger{o.Logger, x})); err != nil {
 		return nil, err
 	}
 	if x.pace != nil {
 		x.pace.index.Store(x)
 	}
-	x.first = x.Snapshot()
-	x.opened.Store(true)
-	x.keepDeletions()
 	return x, nil
-}
-
-// keepDeletions holds the snapshot of the start until there is a table below level 0. badger drops no deletion that is later than a snapshot.
-// When it merges tables within level 0, it looks for what a deletion hides only in lower levels, and not in older tables that are on their way there.
-func (x *Index) keepDeletions() {
-	if !x.opened.Load() {
-		return
-	}
-	if u := x.tables(); u.Tables > u.Level0 {
-		x.discardFirst.Do(x.first.Discard)
-	}
 }
 
 func (x *Index) close() error {

@@ -155,7 +155,7 @@ func eraseUncheckedMerge(dir string) error {
 			}
 		}
 		for _, id := range e.gone {
-			if err := checkTable(table.NewFilename(id, dir), options.CompressionType(before[id].Compression)); err != nil {
+			if _, err := readTable(table.NewFilename(id, dir), options.CompressionType(before[id].Compression)); err != nil {
 				return err
 			}
 		}

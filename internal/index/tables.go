@@ -60,7 +60,8 @@ func Check(dir string) (cut bool, err error) {
 	tables.SetLimit(runtime.GOMAXPROCS(0))
 	for id, t := range listingOf(entries) {
 		tables.Go(func() error {
-			return checkTable(table.NewFilename(id, dir), options.CompressionType(t.Compression))
+			_, err := readTable(table.NewFilename(id, dir), options.CompressionType(t.Compression))
+			return err
 		})
 	}
 	return end != info.Size(), tables.Wait()
@@ -98,33 +99,33 @@ func isWholeEntry(b []byte) bool {
 	return false
 }
 
-// checkTable reads a table, and has badger verify it in memory, where its panics are errors.
-func checkTable(path string, compression options.CompressionType) (err error) {
+// readTable reads a table, and has badger verify it in memory, where its panics are errors.
+func readTable(path string, compression options.CompressionType) (t *table.Table, err error) {
 	b, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("the disk has lost a file, or failed while the index was written: %w", err)
+		return nil, fmt.Errorf("the disk has lost a file, or failed while the index was written: %w", err)
 	case errors.Is(err, syscall.EIO):
-		return fmt.Errorf("the disk has a bad sector: %v", err) // no trouble with the system, which other errors tell of
+		return nil, fmt.Errorf("the disk has a bad sector: %v", err) // no trouble with the system, which other errors tell of
 	case err != nil:
-		return err
+		return nil, err
 	}
 	if !fits(b) {
-		return fmt.Errorf("%s: %w", path, errCutShort)
+		return nil, fmt.Errorf("%s: %w", path, errCutShort)
 	}
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("%s is damaged: badger panicked: %.200v", path, r)
 		}
 	}()
-	t, err := table.OpenInMemoryTable(b, 0, &table.Options{Compression: compression, BlockSize: blockSize})
+	t, err = table.OpenInMemoryTable(b, 0, &table.Options{Compression: compression, BlockSize: blockSize})
 	if err == nil {
 		err = t.VerifyChecksum()
 	}
 	if err != nil {
-		return fmt.Errorf("%s is damaged: %w", path, err)
+		return nil, fmt.Errorf("%s is damaged: %w", path, err)
 	}
-	return nil
+	return t, nil
 }
 
 // fits checks that the lengths at the end of a table fit into it: index, length of the index, checksum, length of the checksum. badger ends the

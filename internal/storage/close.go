@@ -109,7 +109,7 @@ func (s *Store) closeIndex() error {
 	if s.journal != nil { // else it could not be opened
 		err = errors.Join(s.journal.syncAll(), s.journal.close()) // the shards have ended
 	}
-	if !s.keepsNothing() && (err != nil || s.broken.Load() || s.Healthy() != nil) { // without tellEnd, its last table might overlap no other
+	if !s.keepsNothing() && (err != nil || s.broken.Load()) {
 		return err
 	}
 	closed := s.index.Close(closeLimit)

@@ -45,12 +45,29 @@ func lastTable(t *testing.T, fault bool) (tried bool) {
 	must(t, s.Close())
 
 	s, d = openTest(t, killed(t, s, d), o) // the process ends
+	return reapBeforeASlowMerge(t, s, d, o, k)
+}
+
+// reapBeforeASlowMerge reaps a key whose value is in the oldest table. It must stay away after a slow first merge.
+func reapBeforeASlowMerge(t *testing.T, s *Store, d *Dir, o Options, k replica.Key) (tried bool) {
 	tomb := tombstone(t, s, k)
 	must(t, s.flush(t.Context()))
 	enter(t, s, 1, 1, true, tomb)
 	if n, err := s.Remove(t.Context(), 1, 1, []replica.Statement{tomb}); n != 1 || err != nil {
 		t.Fatal(n, err)
 	}
+	if s = afterASlowFirstMerge(t, s, d, o); s == nil {
+		return false
+	}
+	if st := get(t, s, k); st.Found {
+		t.Errorf("the key has %q again", st.Record.Siblings[0].Value)
+	}
+	return true
+}
+
+// afterASlowFirstMerge stops a store when its first merge is due, has that merge take long in the next run, and returns the store of the run after
+// that. nil: compactor 1 did not make the merge.
+func afterASlowFirstMerge(t *testing.T, s *Store, d *Dir, o Options) *Store {
 	for s.index.Usage().Level0Tables < 7 { // with the table of the stop, a merge is due
 		put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "other"}, "v")
 		must(t, s.flush(t.Context()))
@@ -64,7 +81,7 @@ func lastTable(t *testing.T, fault bool) (tried bool) {
 	slow.Logger = slog.New(h)
 	s, d = openTest(t, d.Path(), slow)
 	if <-h.compactor != "[1]" {
-		return false
+		return nil
 	}
 	time.Sleep(time.Minute)
 	goOn()
@@ -72,8 +89,5 @@ func lastTable(t *testing.T, fault bool) (tried bool) {
 	closeTest(t, s, d)
 
 	s, _ = openTest(t, d.Path(), o)
-	if st := get(t, s, k); st.Found {
-		t.Errorf("the key has %q again", st.Record.Siblings[0].Value)
-	}
-	return true
+	return s
 }

@@ -115,9 +115,12 @@ func (s *Store) open() (err error) {
 		s.index, err = disk.open(s.dir.turn, s.log)
 	} else {
 		paused := func(d time.Duration) { s.metrics.paused.Add(d.Seconds()) }
-		s.index, err = index.Open(path, index.Options{Logger: s.log, Paused: paused, Failed: s.indexFailed, Tune: s.opt.tune})
+		room := func(bytes uint64) error { return roomToOpen(s.dir.path, bytes, s.opt.Statfs) }
+		s.index, err = index.Open(path, index.Options{Logger: s.log, Paused: paused, Failed: s.indexFailed, Shared: positionKey, Room: room, Tune: s.opt.tune})
 	}
-	if err != nil {
+	if errors.Is(err, ErrFull) {
+		return err
+	} else if err != nil {
 		return damaged(s.dir.path, err)
 	}
 	defer func() {
