@@ -300,9 +300,11 @@ func TestAnAttemptThatIsSlowAfterItsLookStaysReplaced(t *testing.T) {
 func TestAKeyRemembersRequestsAgainAfterAWrongClock(t *testing.T) {
 	wantNoSecondEffect(t, []bool{false, true}, func(k *busyKey) PutRequest {
 		a := k.own[0]
+		synctest.Wait() // no replica reads its clock
 		a.ahead = 365 * 24 * time.Hour
 		k.update(a, 70)
 		synctest.Wait()
+		synctest.Wait() // no replica reads its clock
 		a.ahead = 0
 		time.Sleep(7 * 24 * time.Hour)
 		k.update(a, 1)
@@ -320,6 +322,7 @@ func TestAClockThatIsSetRightAfterTheLookLosesNoWrite(t *testing.T) {
 		k := newBusyKey(w, true, 0)
 		a, b := k.own[0], k.own[1]
 		k.send(b, k.request(vclock.Context{}))
+		synctest.Wait() // no replica reads its clock
 		a.ahead = -48 * time.Hour
 		a.minting = func() { a.ahead = 0 }
 		k.send(a, k.request(vclock.Context{}))

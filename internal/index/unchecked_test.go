@@ -205,6 +205,7 @@ func hiddenMerge(t *testing.T) (tried bool) {
 	n := 0
 	for ; len(compactor) == 0; n++ {
 		addTable(t, x, n)
+		time.Sleep(100 * time.Millisecond) // the compactors look
 	}
 	if tried = <-compactor == "[1]"; tried {
 		takeNextName(t, dir)

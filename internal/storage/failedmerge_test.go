@@ -36,6 +36,7 @@ func openMerging(t *testing.T, tune func(*index.Settings)) (s *Store, d *Dir, me
 	return s, d, func(fault bool) {
 		for len(h.compactor) == 0 {
 			must(t, s.flush(t.Context()))
+			time.Sleep(100 * time.Millisecond) // the compactors look
 		}
 		<-h.compactor
 		synctest.Wait()

@@ -73,6 +73,7 @@ func slowFirstMerge(t *testing.T, takes time.Duration) (tried bool) {
 	hint := putHint(t, s, target, k, peerObject(7, 1, "secret"))
 	for len(h.compactor) == 0 {
 		table()
+		time.Sleep(100 * time.Millisecond) // the compactors look
 	}
 	if <-h.compactor != "[1]" {
 		return false

@@ -69,6 +69,7 @@ func overtake(t *testing.T, full bool) (tried bool) {
 	fits := fill()
 	for len(compactor) == 0 {
 		table()
+		time.Sleep(100 * time.Millisecond) // the compactors look
 	}
 	if <-compactor != "[1]" {
 		return false
