@@ -19,6 +19,7 @@ package index
 import (
 	"fmt"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"os"
 	"runtime"
@@ -153,7 +154,8 @@ func WriteLogs(path string, log *slog.Logger) error {
 		return err
 	}
 	s := chosen()
-	s.Memtable = memtableOfLogs
+	s.Memtable, s.Compactors = memtableOfLogs, 0 // no merge before Open has brought the strays down
+	s.Level0Most = math.MaxInt                   // so nothing makes room there
 	x, err := open(path, s, Options{Logger: log})
 	if err != nil {
 		return err

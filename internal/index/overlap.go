@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
+	"math"
 	"path/filepath"
 	"slices"
 
@@ -33,7 +33,7 @@ func (x *Index) keepDeletions() {
 	}
 }
 
-// bringDownStrays has badger bring level 0 down until each table there spans the shared key. It is for a directory that is not open.
+// bringDownStrays has badger bring level 0 down until it has no stray. It is for a directory that is not open.
 func bringDownStrays(dir string, s Settings, o Options) error {
 	for before := -1; ; {
 		tables, stray, size, err := level0(dir, o.Shared)
@@ -45,39 +45,46 @@ func bringDownStrays(dir string, s Settings, o Options) error {
 		}
 		before = tables
 		if o.Room != nil {
-			if err := o.Room(min(size.all, size.level0+2*uint64(s.BaseLevel))); err != nil {
+			if err := o.Room(size); err != nil {
 				return err
 			}
 		}
 		if err := bringDown(dir, s, o); err != nil {
-			return fmt.Errorf("merge the tables of level 0: %w", err)
+			return fmt.Errorf("%w: %w", ErrMerge, err)
 		}
 	}
 }
 
-// level0 returns how many tables level 0 has, whether one of them does not span a key, and the bytes of the tables.
-func level0(dir string, key []byte) (tables int, stray bool, size struct{ level0, all uint64 }, err error) {
+// level0 returns how many tables level 0 has, whether one of them is a stray, and the bytes there and in the next level. A stray does not span the key, or
+// is older than a table of the next level, which may have the deletion of one of its values.
+func level0(dir string, key []byte) (tables int, stray bool, size uint64, err error) {
 	m, err := loadManifest(filepath.Join(dir, Manifest))
 	if err != nil {
-		return 0, false, size, err
+		return 0, false, 0, err
 	}
-	for id, listed := range m.listed {
-		path := table.NewFilename(id, dir)
-		info, err := os.Stat(path)
-		if err != nil {
-			return 0, false, size, err
+	next := uint32(math.MaxUint32)
+	for _, listed := range m.listed {
+		if listed.Level > 0 {
+			next = min(next, listed.Level)
 		}
-		if size.all += uint64(info.Size()); listed.Level > 0 {
+	}
+	oldest, newestBelow := uint64(math.MaxUint64), uint64(0)
+	for id, listed := range m.listed {
+		if listed.Level > next {
 			continue
 		}
-		t, err := readTable(path, options.CompressionType(listed.Compression))
+		t, err := readTable(table.NewFilename(id, dir), options.CompressionType(listed.Compression))
 		if err != nil {
-			return 0, false, size, err
+			return 0, false, 0, err
+		}
+		if size += uint64(t.Size()); listed.Level > 0 {
+			newestBelow = max(newestBelow, t.MaxVersion())
+			continue
 		}
 		tables, stray = tables+1, stray || !spans(t.Smallest(), t.Biggest(), key)
-		size.level0 += uint64(info.Size())
+		oldest = min(oldest, t.MaxVersion())
 	}
-	return tables, stray, size, nil
+	return tables, stray || oldest < newestBelow, size, nil
 }
 
 // bringDown has badger merge the oldest tables of level 0 into the next level, as far as they overlap. It does so when it is closed, with no other

@@ -11,6 +11,8 @@ var (
 	ErrTooBig = badger.ErrTxnTooBig
 	// ErrBusy: the index could not write its last table.
 	ErrBusy = errors.New("the last table is not written")
+	// ErrMerge: Open could not merge tables. The directory is as good as before.
+	ErrMerge = errors.New("the index could not merge its files")
 )
 
 // Txn is a snapshot of the index. It shows all that was committed before it began, and may be read by several goroutines. One from Begin

@@ -118,8 +118,8 @@ func (s *Store) open() (err error) {
 		room := func(bytes uint64) error { return roomToOpen(s.dir.path, bytes, s.opt.Statfs) }
 		s.index, err = index.Open(path, index.Options{Logger: s.log, Paused: paused, Failed: s.indexFailed, Shared: positionKey, Room: room, Tune: s.opt.tune})
 	}
-	if errors.Is(err, ErrFull) {
-		return err
+	if errors.Is(err, index.ErrMerge) {
+		return unusable(s.dir.path, err)
 	} else if err != nil {
 		return damaged(s.dir.path, err)
 	}
