@@ -56,7 +56,7 @@ func bringDownStrays(dir string, s Settings, o Options) error {
 }
 
 // level0 returns how many tables level 0 has, whether one of them is a stray, and the bytes there and in the next level. A stray does not span the key, or
-// is older than a table of the next level, which may have the deletion of one of its values.
+// has an entry that is older than a table of the next level, which may have its deletion.
 func level0(dir string, key []byte) (tables int, stray bool, size uint64, err error) {
 	m, err := loadManifest(filepath.Join(dir, Manifest))
 	if err != nil {
@@ -82,15 +82,27 @@ func level0(dir string, key []byte) (tables int, stray bool, size uint64, err er
 			continue
 		}
 		tables, stray = tables+1, stray || !spans(t.Smallest(), t.Biggest(), key)
-		oldest = min(oldest, t.MaxVersion())
+		oldest = min(oldest, oldestVersion(t))
 	}
 	return tables, stray || oldest < newestBelow, size, nil
+}
+
+// oldestVersion is the lowest version in a table. A merge within level 0 puts old entries beside new ones.
+func oldestVersion(t *table.Table) uint64 {
+	it := t.NewIterator(table.NOCACHE)
+	defer it.Close()
+	oldest := t.MaxVersion()
+	for it.Rewind(); it.Valid(); it.Next() {
+		oldest = min(oldest, y.ParseTs(it.Key()))
+	}
+	return oldest
 }
 
 // bringDown has badger merge the oldest tables of level 0 into the next level, as far as they overlap. It does so when it is closed, with no other
 // merge beside it. Where its caller manages versions, it drops no deletion unless told to.
 func bringDown(dir string, s Settings, o Options) error {
 	s.Compactors = 0
+	s.BaseLevel = math.MaxInt64 // or badger may begin a level above the next one, and put a value there above its deletion
 	var failure error
 	x, err := openBy(dir, s, Options{Logger: o.Logger, Failed: func(err error) { failure = err }}, func(opt badger.Options) (*badger.DB, error) {
 		return badger.OpenManaged(opt.WithCompactL0OnClose(true))
