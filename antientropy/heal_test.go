@@ -60,16 +60,22 @@ func TestADamagedRecordIsHealedOrStaysDamaged(t *testing.T) {
 	}
 }
 
+// newLeave has two nodes and one replica of each key. The first node is to leave.
+func newLeave(t *testing.T) (c *change, leaver, heir *testNode) {
+	w := newWorld(t, worldOptions{nodes: 2, partitions: 8, n: 1, idle: true, opt: Options{ScrubEvery: -1}})
+	c = &change{world: w, old: w.ring}
+	c.next = c.ringOf(2, 1)
+	leaver, heir = w.nodes[0], w.nodes[1]
+	c.moved = c.old.Owned(leaver.id)
+	c.adopt(heir, c.moved)
+	return c, leaver, heir
+}
+
 // With one replica of each key, a node that leaves has a record that it cannot read. If the node that gets the key has a copy already, the
 // record is healed from that. Otherwise it is given up: the leave would never end.
 func TestADamagedRecordHoldsUpNoLeave(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := newWorld(t, worldOptions{nodes: 2, partitions: 8, n: 1, idle: true, opt: Options{ScrubEvery: -1}})
-		c := &change{world: w, old: w.ring}
-		c.next = c.ringOf(2, 1)
-		leaver, heir := w.nodes[0], w.nodes[1]
-		c.moved = c.old.Owned(leaver.id)
-		c.adopt(heir, c.moved)
+		c, leaver, heir := newLeave(t)
 		lost, copied := c.keyIn(c.moved[0]), c.keyIn(c.moved[1])
 		for _, k := range []replica.Key{lost, copied} {
 			c.write(k, 0, "v")
@@ -205,12 +211,7 @@ func TestAReapRoundHoldsUpNoHealing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				w := newWorld(t, worldOptions{nodes: 2, partitions: 8, n: 1, idle: true, opt: Options{ScrubEvery: -1}})
-				c := &change{world: w, old: w.ring}
-				c.next = c.ringOf(2, 1)
-				leaver, heir := w.nodes[0], w.nodes[1]
-				c.moved = c.old.Owned(leaver.id)
-				c.adopt(heir, c.moved)
+				c, leaver, heir := newLeave(t)
 				k := c.keyIn(c.moved[0])
 				leaver.store.write(k, "", true, true)
 				leaver.damage(k)

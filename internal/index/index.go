@@ -9,7 +9,7 @@
 //   - A merge of tables loses nothing: it fails if one of its tables cannot be written.
 //   - A damaged table is an error when it is opened. Damage that comes later may be a panic when the table is read, or go unnoticed.
 //
-// badger promises little of this. reliance_test.go has a test for each thing that this package relies on beyond badger's documentation.
+// badger promises little of this. DESIGN.md lists what this package relies on beyond badger's documentation, with the tests.
 //
 // # Goroutines
 //

@@ -1,10 +1,8 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -58,12 +56,5 @@ func slowUpgrade(t *testing.T, stall time.Duration) (tried bool) {
 
 // removeInFormat1 is a run of an earlier release that reaps a key, and stops in order.
 func removeInFormat1(t *testing.T, path string, o Options, k replica.Key) {
-	s := openMemory(t, o)
-	put(t, s, k, "v")
-	x, err := index.Open(filepath.Join(path, dataName), index.Options{Logger: o.Logger})
-	must(t, err)
-	txn := x.Begin()
-	defer txn.Discard()
-	must(t, s.each(spaceObject, func(key, _ []byte) error { return txn.Delete([]byte(string(key))) }))
-	must(t, errors.Join(txn.Commit(), x.Close(time.Minute)))
+	runInFormat1(t, path, o, k, func(txn index.Txn, key, _ []byte) error { return txn.Delete(key) })
 }

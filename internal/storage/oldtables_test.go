@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -32,12 +33,17 @@ func TestTablesOfFormat1ReviveNothing(t *testing.T) {
 
 // writeInFormat1 is a run of an earlier release that stores one small record, and stops in order.
 func writeInFormat1(t *testing.T, path string, o Options, k replica.Key) {
+	runInFormat1(t, path, o, k, index.Txn.Set)
+}
+
+// runInFormat1 opens the index of a directory, and commits one change, which is given the key and the value of a record of k.
+func runInFormat1(t *testing.T, path string, o Options, k replica.Key, change func(txn index.Txn, key, value []byte) error) {
 	s := openMemory(t, o)
 	put(t, s, k, "v")
 	x, err := index.Open(filepath.Join(path, dataName), index.Options{Logger: o.Logger})
 	must(t, err)
 	txn := x.Begin()
 	defer txn.Discard()
-	must(t, s.each(spaceObject, func(key, value []byte) error { return txn.Set([]byte(string(key)), []byte(string(value))) }))
+	must(t, s.each(spaceObject, func(key, value []byte) error { return change(txn, bytes.Clone(key), bytes.Clone(value)) }))
 	must(t, errors.Join(txn.Commit(), x.Close(time.Minute)))
 }
