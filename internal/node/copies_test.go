@@ -89,13 +89,19 @@ func awaitRolledBack(t *testing.T, n *Node) {
 	})
 }
 
+// duplicate copies a data directory. If a running node renames or removes a file meanwhile, it begins again.
 func duplicate(t *testing.T, dir string) string {
 	t.Helper()
-	out := filepath.Join(t.TempDir(), "copy")
-	if err := os.CopyFS(out, os.DirFS(dir)); err != nil {
-		t.Fatal(err)
+	for tries := 1; ; tries++ {
+		out := filepath.Join(t.TempDir(), "copy")
+		err := os.CopyFS(out, os.DirFS(dir))
+		if err == nil {
+			return out
+		}
+		if !errors.Is(err, os.ErrNotExist) || tries == 20 {
+			t.Fatal(err)
+		}
 	}
-	return out
 }
 
 // saveState puts a small file into a node's directory.

@@ -97,10 +97,7 @@ func TestACrashForgetsNoDamagedValue(t *testing.T) {
 			t.Fatalf("PUT: %d %s", status, b)
 		}
 	}
-	image := filepath.Join(t.TempDir(), "image")
-	if err := os.CopyFS(image, os.DirFS(c.Data)); err != nil { // as kill -9 leaves it
-		t.Fatal(err)
-	}
+	image := duplicate(t, c.Data) // as kill -9 leaves it
 	if err := damage(image, append([]byte("k"), value...)); err != nil {
 		t.Fatal(err)
 	}
@@ -209,10 +206,7 @@ func TestDamageMovesNoBucket(t *testing.T) {
 			t.Fatalf("PUT: %d %s", status, b)
 		}
 	}
-	image := filepath.Join(t.TempDir(), "image")
-	if err := os.CopyFS(image, os.DirFS(c.Data)); err != nil { // as kill -9 leaves it
-		t.Fatal(err)
-	}
+	image := duplicate(t, c.Data)                         // as kill -9 leaves it
 	if err := damage(image, []byte("DLGR")); err != nil { // the magic of the buckets' names
 		t.Fatal(err)
 	}
@@ -249,10 +243,7 @@ func TestDamageTakesBackNoReapRound(t *testing.T) {
 		}
 	}
 	put(t, nodes[0], 2, "v")
-	image := filepath.Join(t.TempDir(), "image")
-	if err := os.CopyFS(image, os.DirFS(cfg[2].Data)); err != nil { // as kill -9 leaves it
-		t.Fatal(err)
-	}
+	image := duplicate(t, cfg[2].Data)                    // as kill -9 leaves it
 	if err := damage(image, []byte("DLRD")); err != nil { // the magic of a round
 		t.Fatal(err)
 	}

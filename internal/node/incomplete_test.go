@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -109,11 +110,9 @@ func TestAnIncompleteRecordIsTakenOver(t *testing.T) {
 						t.Fatalf("PUT: %d %s", status, b)
 					}
 				}
-				image := filepath.Join(t.TempDir(), "image")
+				var image string
 				if how == "power cut" { // nothing was synced from here on
-					if err := os.CopyFS(image, os.DirFS(cfg[1].Data)); err != nil {
-						t.Fatal(err)
-					}
+					image = duplicate(t, cfg[1].Data)
 				}
 				write(0, value)
 				if fault {
@@ -128,10 +127,8 @@ func TestAnIncompleteRecordIsTakenOver(t *testing.T) {
 					t.Fatal(st, err)
 				}
 				if how == "damaged frames" {
-					if err := os.CopyFS(image, os.DirFS(cfg[1].Data)); err != nil { // as kill -9 leaves it
-						t.Fatal(err)
-					}
-					for range 2 { // the frames of both writes, which are neighbours
+					image = duplicate(t, cfg[1].Data) // as kill -9 leaves it
+					for range 2 {                     // the frames of both writes, which are neighbours
 						damageLastMention(t, image, []byte("b\x00k0"))
 					}
 				}
@@ -196,8 +193,9 @@ func TestALostValueIsNamedInALeave(t *testing.T) {
 	}
 	defer nodes[2].Stop()
 	ready(t, nodes...)
-	listed, _, _, err := nodes[2].store.Keys(t.Context(), keyOf(nodes[2], keys[0]).Partition, -1, replica.Cursor{}, 0)
-	if err != nil || len(listed) == 0 || !listed[0].Incomplete {
+	lost := keyOf(nodes[2], keys[0])
+	listed, _, _, err := nodes[2].store.Keys(t.Context(), lost.Partition, -1, replica.Cursor{}, 0)
+	if err != nil || !slices.ContainsFunc(listed, func(l replica.KeyEntry) bool { return l.Key == lost.Key && l.Incomplete }) {
 		t.Fatalf("no incomplete record: %+v, %v", listed, err)
 	}
 	if status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/leave/%s", nodes[0].Addr(), cfg[2].Name), nil); status/100 != 2 {

@@ -3,8 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -31,10 +29,7 @@ func TestALateRepairMeetsNoLostRound(t *testing.T) {
 			removeKey(t, nodes, 1)
 			put(t, nodes[0], 2, "a later frame")
 
-			image := filepath.Join(t.TempDir(), "image")
-			if err := os.CopyFS(image, os.DirFS(cfg[2].Data)); err != nil { // as kill -9 leaves it
-				t.Fatal(err)
-			}
+			image := duplicate(t, cfg[2].Data) // as kill -9 leaves it
 			if err := nodes[2].Stop(); err != nil {
 				t.Fatal(err)
 			}
@@ -114,10 +109,7 @@ func TestLostRoundsAreAskedOfAMinority(t *testing.T) {
 	if status, b := do(t, "PUT", fmt.Sprintf("http://%s/kv/b/k2?w=4", nodes[0].Addr()), []byte("a later frame")); status != 204 {
 		t.Fatal(status, string(b))
 	}
-	image := filepath.Join(t.TempDir(), "image")
-	if err := os.CopyFS(image, os.DirFS(cfg[2].Data)); err != nil {
-		t.Fatal(err)
-	}
+	image := duplicate(t, cfg[2].Data)
 	for _, n := range nodes[1:] {
 		if err := n.Stop(); err != nil {
 			t.Fatal(err)

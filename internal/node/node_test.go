@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -147,10 +146,7 @@ func TestRestoredDirectoryServesNothing(t *testing.T) {
 	if err := nodes[2].Stop(); err != nil {
 		t.Fatal(err)
 	}
-	backup := filepath.Join(t.TempDir(), "backup")
-	if err := os.CopyFS(backup, os.DirFS(cfg[2].Data)); err != nil {
-		t.Fatal(err)
-	}
+	backup := duplicate(t, cfg[2].Data)
 	nodes[2] = start(t, cfg[2])
 	ready(t, nodes[2])
 	restart()

@@ -2,8 +2,6 @@ package node
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -151,10 +149,7 @@ func copiedWhileRunning(t *testing.T, durability string) (last config.Config, no
 	for i := range 50 {
 		put(t, nodes[0], i, "old")
 	}
-	backup = filepath.Join(t.TempDir(), "backup")
-	if err := os.CopyFS(backup, os.DirFS(cfg[2].Data)); err != nil {
-		t.Fatal(err)
-	}
+	backup = duplicate(t, cfg[2].Data)
 	last = cfg[2]
 	last.Partitions = 64
 	return last, nodes, backup
