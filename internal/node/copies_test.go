@@ -3,13 +3,13 @@ package node
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/proof/dircopy"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/internal/wire"
 )
@@ -89,19 +89,14 @@ func awaitRolledBack(t *testing.T, n *Node) {
 	})
 }
 
-// duplicate copies a data directory. If a running node renames or removes a file meanwhile, it begins again.
+// duplicate copies a data directory. Of a node that runs, that is what kill -9 leaves.
 func duplicate(t *testing.T, dir string) string {
 	t.Helper()
-	for tries := 1; ; tries++ {
-		out := filepath.Join(t.TempDir(), "copy")
-		err := os.CopyFS(out, os.DirFS(dir))
-		if err == nil {
-			return out
-		}
-		if !errors.Is(err, os.ErrNotExist) || tries == 20 {
-			t.Fatal(err)
-		}
+	out := filepath.Join(t.TempDir(), "copy")
+	if err := dircopy.Dir(dir, out); err != nil {
+		t.Fatal(err)
 	}
+	return out
 }
 
 // saveState puts a small file into a node's directory.

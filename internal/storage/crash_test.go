@@ -1,78 +1,23 @@
 package storage
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"sync"
 	"testing"
 
+	"github.com/dunlindb/dunlin/internal/proof/dircopy"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// copyDir makes a crash image: what a process that is killed now leaves. Holes stay holes.
+// copyDir makes a crash image: what a process that is killed now leaves.
 func copyDir(tb testing.TB, from, to string) {
 	tb.Helper()
-	err := tryCopy(from, to)
-	for tries := 1; errors.Is(err, fs.ErrNotExist) && tries < 20; tries++ {
-		// badger has replaced a file meanwhile. What would be copied is of no one moment.
-		if err = os.RemoveAll(to); err == nil {
-			err = tryCopy(from, to)
-		}
-	}
-	if err != nil {
+	if err := dircopy.Dir(from, to); err != nil {
 		tb.Fatal(err)
-	}
-}
-
-func tryCopy(from, to string) error {
-	return filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		rel, err := filepath.Rel(from, path)
-		if err != nil {
-			return err
-		}
-		if e.IsDir() {
-			return os.MkdirAll(filepath.Join(to, rel), 0o700)
-		}
-		return copySparse(path, filepath.Join(to, rel))
-	})
-}
-
-func copySparse(from, to string) error {
-	in, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	out, err := os.Create(to)
-	if err != nil {
-		return err
-	}
-	defer out.Close()
-	buf, zero := make([]byte, 256<<10), make([]byte, 256<<10)
-	for at := int64(0); ; {
-		n, err := io.ReadFull(in, buf)
-		if n > 0 && !bytes.Equal(buf[:n], zero[:n]) {
-			if _, err := out.WriteAt(buf[:n], at); err != nil {
-				return err
-			}
-		}
-		at += int64(n)
-		if err == io.EOF || err == io.ErrUnexpectedEOF {
-			return out.Truncate(at)
-		}
-		if err != nil {
-			return err
-		}
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"math/rand/v2"
 	"os"
@@ -13,9 +12,8 @@ import (
 	"strings"
 	"sync"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/proof/dircopy"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -109,46 +107,12 @@ func copyTree(from, to string) error {
 		if index.IsLog(path) {
 			return nil
 		}
-		err = copySparse(path, at)
+		err = dircopy.File(path, at)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 		return err
 	})
-}
-
-// copySparse copies the parts of a file that have data.
-func copySparse(from, to string) error {
-	r, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer r.Close()
-	w, err := os.OpenFile(to, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	defer w.Close()
-	info, err := r.Stat()
-	if err != nil {
-		return err
-	}
-	for end := int64(0); end < info.Size(); {
-		begin, err := r.Seek(end, unix.SEEK_DATA)
-		if errors.Is(err, unix.ENXIO) {
-			break
-		}
-		if err != nil {
-			return err
-		}
-		if end, err = r.Seek(begin, unix.SEEK_HOLE); err != nil {
-			return err
-		}
-		if _, err := io.Copy(io.NewOffsetWriter(w, begin), io.NewSectionReader(r, begin, end-begin)); err != nil {
-			return err
-		}
-	}
-	return w.Truncate(info.Size())
 }
 
 // damage changes a byte of a frame of the journal, while no node runs: of the last frame, the first one, or one of the last.
