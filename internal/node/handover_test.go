@@ -36,6 +36,9 @@ func TestALeaverHandsOverWhatItAloneKnows(t *testing.T) {
 		if leaver.cluster.Gone() {
 			return nil
 		}
+		if len(changed) == 100 { // on a slow machine each handover meets a new change, and the node would stay for ever
+			return fmt.Errorf("waiting %v", leaver.cluster.Progress().Waiting)
+		}
 		name := fmt.Sprintf("b%d", len(changed))
 		if missing, err := leaver.buckets.Set(cut, name, buckets.Patch{Conflict: &policy}); err != nil || !leaver.cluster.Gone() && len(missing) < len(stay) {
 			t.Fatalf("missing %v, %v", missing, err)

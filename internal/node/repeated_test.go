@@ -10,8 +10,9 @@ import (
 // A cluster of four is restored to a moment before n1 got a greater share, but the host of n4 is forgotten: it is down. The operator makes the same change
 // again, which waits for n4. So n4 is started, with the directory that it has. It refuses the others, so that it is stopped for good, and they are
 // started again. What moves to n1 must not be dropped before it has been copied.
+//
+// The test runs alone. With the race detector, its large values take so long that the nodes of other tests would judge each other down.
 func TestTheSameChangeOfARestoredClusterLosesNothing(t *testing.T) {
-	t.Parallel()
 	cfgs := settings(t, 4)
 	var nodes []*Node
 	for i := range cfgs {
