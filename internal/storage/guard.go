@@ -136,6 +136,18 @@ func (g *guard) admit(level int32, n int64) error {
 	return nil
 }
 
+// fits returns ErrFull if writing n bytes could reach a level. Unlike admit it counts nothing as used.
+func (g *guard) fits(level int32, n int64) error {
+	if g.path == "" {
+		return nil
+	}
+	g.measure()
+	if free, need := g.available(), int64(g.mark(level))+writeCopies*n; free < need {
+		return tooFull(free, need)
+	}
+	return nil
+}
+
 // release ends what admit began: the bytes are given up, or on the disk and counted by wrote.
 func (g *guard) release(n int64) { g.inFlight.Add(-n) }
 
@@ -146,9 +158,10 @@ func (g *guard) wrote(n int) {
 	}
 }
 
-func (g *guard) full(level int32) error {
-	return fmt.Errorf("%w: %d MiB free beside the writes under way, writes like this need %d MiB",
-		ErrFull, max(g.available(), 0)>>20, g.mark(level)>>20)
+func (g *guard) full(level int32) error { return tooFull(g.available(), int64(g.mark(level))) }
+
+func tooFull(free, need int64) error {
+	return fmt.Errorf("%w: %d MiB free beside the writes under way, writes like this need %d MiB", ErrFull, max(free, 0)>>20, need>>20)
 }
 
 // available is what will be free once all that was admitted is on the disk.

@@ -48,6 +48,7 @@ type mover struct {
 	turns   chan struct{}
 	failed  chan error
 	damaged atomic.Bool // a record could not be read
+	begun   bool        // there was room for all that is to be moved
 }
 
 // run calls fn with a new snapshot, and waits for all that fn has queued. It reports whether fn found everything and all could be read.
@@ -166,6 +167,12 @@ func (m *mover) move(key []byte, at location, size int) error {
 	}
 	if err != nil {
 		return err
+	}
+	if !m.begun { // moving only a part would give nothing back, and use up the room that is kept for deletes
+		if err := m.s.guard.fits(levelNothing, m.g.live.Load()); err != nil {
+			return err
+		}
+		m.begun = true
 	}
 	for {
 		o := m.s.newOp()

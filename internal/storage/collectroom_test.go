@@ -1,0 +1,57 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/vclock"
+)
+
+// A segment gives its room back only when all that is needed has left it. On a disk without room for that, moving a part would use up what is
+// kept for deletes, which are the way out.
+func TestCollectionLeavesTheRoomForDeletes(t *testing.T) {
+	const keys, size, room = 40, 256 << 10, 4 << 20
+	var store atomic.Pointer[Store] // set: the disk has capacity bytes for the journal
+	var capacity int64
+	s, _ := openTest(t, t.TempDir(), Options{Durability: OS, Partitions: 8, MinFree: 256 << 20, Statfs: func(string) (uint64, uint64, error) {
+		if s := store.Load(); s != nil {
+			used, _ := s.journal.since(0)
+			return uint64(capacity - used), 100 << 30, nil
+		}
+		return 100 << 30, 100 << 30, nil
+	}})
+	<-s.forest.built
+	key := func(i int) replica.Key { return replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i)} }
+	for i := range keys + keys/2 { // a third is garbage
+		put(t, s, key(i%keys), strings.Repeat("v", size))
+	}
+	if err := s.collectTo(t.Context(), 0, 0, true); err != nil { // a crash does not need the segment any more
+		t.Fatal(err)
+	}
+	first := s.journal.ids()[0]
+	used, _ := s.journal.since(0)
+	s.guard.measure()
+	capacity = used + int64(s.guard.mark(levelNothing)) + room
+	store.Store(s)
+	for range 20 {
+		s.guard.measure()
+		if err := s.collectTo(t.Context(), 0, worthNow, false); !errors.Is(err, ErrFull) {
+			t.Fatalf("collecting without room: %v", err)
+		}
+	}
+	if now, _ := s.journal.since(0); now-used >= size {
+		t.Errorf("%d KiB were moved, and nothing was given back", (now-used)>>10)
+	}
+	for i := 2; i < keys; i++ {
+		if _, _, err := s.Mint(t.Context(), key(i), vclock.Write{Deleted: true, LastWriteWins: true}, nil); err != nil {
+			t.Fatalf("deleting key %d: %v", i, err)
+		}
+	}
+	if err := s.collectTo(t.Context(), 0, worthNow, false); err != nil || s.journal.ids()[0] == first {
+		t.Errorf("after the deletes: segments %v, %v", s.journal.ids(), err)
+	}
+}
