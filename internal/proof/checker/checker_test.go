@@ -341,6 +341,30 @@ func TestARepetitionMayBeAnotherWrite(t *testing.T) {
 	}
 }
 
+// A strict repetition may miss a sloppy write. With another context it then gets another dot, and only then.
+func TestAStrictRepetitionMayMissASloppyWrite(t *testing.T) {
+	for name, tc := range map[string]struct {
+		strict       bool   // the first request
+		context, dot string // of the repetition; of the value that is there in the end
+		want         Rule
+	}{
+		"another write":        {false, "other", "q:2", ""},
+		"the one deleted":      {false, "other", "q:1", CameBack},
+		"the same context":     {false, "", "q:2", CameBack},
+		"after a strict write": {true, "other", "q:2", CameBack},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := &History{Options: Options{N: 3}, Operations: []*Operation{
+				put("a", 1, 2, Operation{Strict: tc.strict, Idempotent: "a"}), dots(get(3, 4, "a"), "q:1"),
+				put("a", 5, 6, Operation{Again: true, Strict: true, Idempotent: "a", Context: tc.context}),
+				del(7, 8, Operation{Strict: true, Sure: []string{"a"}}),
+			}}
+			h.Final.Keys = map[string]FinalKey{"b/k": {Values: []string{"a"}, Dots: []string{tc.dot}}}
+			check(t, h, tc.want)
+		})
+	}
+}
+
 // A read may show, beside a write, another copy of a value than the one that this write replaced, itself or by a write between them.
 func TestARepetitionMayBeShownBesideWhatReplacedTheFirst(t *testing.T) {
 	for dot, want := range map[string]Rule{"q:2": "", "q:1": Beside} {

@@ -305,9 +305,12 @@ func (k *keyHistory) anew(p, w *Operation) bool {
 }
 
 // another reports whether what a read shows of p is another write than the one that w replaced, itself or by what it replaced: a
-// repetition with a sloppy quorum may be one, and need not have been seen by them.
+// repetition with a sloppy quorum may be one, and need not have been seen by them. So may one with another context, if p was sloppy: a
+// strict quorum need not find p.
 func (k *keyHistory) another(p, w, shown *Operation) bool {
-	if p == nil || !slices.ContainsFunc(k.again[p.Idempotent], func(x *Operation) bool { return !x.Strict && x.Outcome != None }) {
+	if p == nil || !slices.ContainsFunc(k.again[p.Idempotent], func(x *Operation) bool {
+		return x.Outcome != None && (!x.Strict || !p.Strict && x.Context != p.Context)
+	}) {
 		return false
 	}
 	is, replaced := shown.dotOf(p.Value), k.replacedDots(p.Value, w)
