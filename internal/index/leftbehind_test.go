@@ -58,14 +58,7 @@ func TestAStartLeavesNoValueAboveItsDeletion(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer x.Close(time.Minute)
-		for _, when := range []string{"at the start", "after the merges"} {
-			txn := x.Snapshot()
-			if _, found, err := txn.Get(deleted); found || err != nil {
-				t.Errorf("%s: the deleted key is found: %v, %v", when, found, err)
-			}
-			txn.Discard()
-			time.Sleep(time.Minute)
-		}
+		neverFound(t, x, deleted)
 	})
 }
 
@@ -136,7 +129,7 @@ func overfill(txn *badger.Txn, shared []byte) error {
 	return err
 }
 
-// staysDeleted opens a directory, and looks for a key before and after the merges that are due.
+// staysDeleted opens a directory, sets the shared key, and looks for the deleted one.
 func staysDeleted(t *testing.T, dir string, tune func(*Settings), shared, deleted []byte) {
 	x, err := Open(dir, Options{Logger: slog.New(slog.DiscardHandler), Tune: tune, Shared: shared})
 	if err != nil {
@@ -146,6 +139,11 @@ func staysDeleted(t *testing.T, dir string, tune func(*Settings), shared, delete
 	if err := x.update(func(txn Txn) error { return txn.Set(shared, nil) }); err != nil {
 		t.Fatal(err)
 	}
+	neverFound(t, x, deleted)
+}
+
+// neverFound looks for a key before and after the merges that are due. It runs in a bubble.
+func neverFound(t *testing.T, x *Index, deleted []byte) {
 	for _, when := range []string{"at the start", "after the merges"} {
 		txn := x.Snapshot()
 		if _, found, err := txn.Get(deleted); found || err != nil {

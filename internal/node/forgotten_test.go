@@ -70,7 +70,7 @@ func forgetHost(t *testing.T, up int) {
 		return nil
 	})
 	for i := range keys {
-		if status, b := answered(t, "DELETE", fmt.Sprintf("http://%s/kv/b/k%d?w=3", nodes[0].Addr(), i)); status != 204 {
+		if status, b := do(t, "DELETE", fmt.Sprintf("http://%s/kv/b/k%d?w=3", nodes[0].Addr(), i), nil); status != 204 {
 			t.Fatalf("DELETE: %d %s", status, b)
 		}
 	}
@@ -86,7 +86,7 @@ func forgetHost(t *testing.T, up int) {
 	ready(t, nodes[:3]...)
 	lost := func(n *Node) (lost int) {
 		for i := range keys {
-			if status, b := answered(t, "GET", fmt.Sprintf("http://%s/kv/b/k%d?r=2", n.Addr(), i)); status != 200 || string(b) != "restored" {
+			if status, b := do(t, "GET", fmt.Sprintf("http://%s/kv/b/k%d?r=2", n.Addr(), i), nil); status != 200 || string(b) != "restored" {
 				lost++
 			}
 		}

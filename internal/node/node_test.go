@@ -93,19 +93,6 @@ func do(t *testing.T, method, url string, body []byte) (int, []byte) {
 	return resp.StatusCode, b
 }
 
-// answered repeats a GET or a DELETE while it gets 503 or 504, as it does if the machine stalls for longer than nodes wait for each other.
-func answered(t *testing.T, method, url string) (status int, answer []byte) {
-	t.Helper()
-	wait(t, "answered", func() error {
-		if status, answer = do(t, method, url, nil); status == http.StatusServiceUnavailable || status == http.StatusGatewayTimeout {
-			t.Logf("%s %s: %s", method, url, answer)
-			return fmt.Errorf("%s %s: %s", method, url, answer)
-		}
-		return nil
-	})
-	return status, answer
-}
-
 func TestThreeNodesServeAndComeBack(t *testing.T) {
 	t.Parallel()
 	cfg := settings(t, 3)

@@ -93,7 +93,7 @@ func TestTheSameChangeOfARestoredClusterLosesNothing(t *testing.T) {
 	}
 	lost, gone := 0, 0
 	for _, i := range keys {
-		if status, _ := answered(t, "GET", fmt.Sprintf("http://%s/kv/b/k%d", nodes[0].Addr(), i)); status != 200 {
+		if status, _ := do(t, "GET", fmt.Sprintf("http://%s/kv/b/k%d", nodes[0].Addr(), i), nil); status != 200 {
 			lost++
 		}
 		if !slices.ContainsFunc(nodes[:3], func(n *Node) bool {

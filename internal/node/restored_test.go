@@ -158,7 +158,7 @@ func copiedWhileRunning(t *testing.T, durability string) (last config.Config, no
 func put(t *testing.T, n *Node, i int, value string) {
 	t.Helper()
 	url := fmt.Sprintf("http://%s/kv/b/k%d", n.Addr(), i)
-	if status, b := answered(t, "DELETE", url+"?w=3"); status != 204 {
+	if status, b := do(t, "DELETE", url+"?w=3", nil); status != 204 {
 		t.Fatalf("DELETE: %d %s", status, b)
 	}
 	if status, b := do(t, "PUT", url+"?w=3", []byte(value)); status != 204 {
