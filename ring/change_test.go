@@ -214,6 +214,20 @@ func TestBackRestores(t *testing.T) {
 	}
 }
 
+// A join that is taken back is no leave, which would give the joiner's partitions to members that never had them.
+func TestBackFromAJoinRestoresTheOwners(t *testing.T) {
+	for _, f := range some() {
+		first := f.layout(9, 10)
+		back, err := mustNext(t, first, join(freshMember("new1"))).Back(first)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if moved := Moved(mustNew(t, first, 3), mustNew(t, back, 3)); moved != 0 {
+			t.Errorf("%s: %d slots have other owners than before the join", f.name, moved)
+		}
+	}
+}
+
 func TestNextWithoutMembersMovesNothing(t *testing.T) {
 	first := families[10].layout(7, 11)
 	l := mustNext(t, first, Change{BucketN: map[string]int{"wide": 5, "same": 3, "odd": 1}, Lineage: [16]byte{9}})
