@@ -46,16 +46,28 @@ var floors = map[string]int{
 	"hinted":                    4,
 	"antientropy":               4,
 	"internal/reaper":           4,
-	"api":                       5,
-	"internal/node":             6,
-	"internal/proof/workload":   6, // knows HTTP only
-	"internal/proof/sim":        7,
-	"internal/proof/torture":    7,
-	"cmd/dunlin":                8,
-	"internal/proof/e2e":        9,
-	"internal/proof/house":      9,
-	"internal/proof/bench":      9, // measures programs, is none of the product
-	"internal/proof/bench/grpc": 9, // the same, in a module of its own
+	"api":                       6,
+	"internal/node":             7,
+	"internal/proof/workload":   7, // knows HTTP only
+	"internal/proof/sim":        8,
+	"internal/proof/torture":    8,
+	"cmd/dunlin":                9,
+	"internal/proof/e2e":        10,
+	"internal/proof/house":      10,
+	"internal/proof/bench":      10, // measures programs, is none of the product
+	"internal/proof/bench/grpc": 10, // the same, in a module of its own
+}
+
+// split packages have packages in their directory. These stand on the same floor and may import each other, but not
+// the package above them.
+var split = []string{"api", "internal/storage", "internal/cluster"}
+
+// whole returns the split package that pkg is a part of, or pkg itself.
+func whole(pkg string) string {
+	if parent := path.Dir(pkg); slices.Contains(split, parent) {
+		return parent
+	}
+	return pkg
 }
 
 // protocols know the floors below them only through interfaces of their own.
@@ -140,17 +152,17 @@ func sources(t *testing.T) []source {
 
 func TestPackagesImportOnlyLowerFloors(t *testing.T) {
 	for _, s := range sources(t) {
-		floor, ok := floors[s.pkg]
+		floor, ok := floors[whole(s.pkg)]
 		if !ok {
 			t.Errorf("%s: the package has no floor; give it one here", s.file)
 			continue
 		}
 		for _, i := range s.imports {
 			own, ours := strings.CutPrefix(i, module+"/")
-			if !ours || own == s.pkg {
+			if !ours || own == s.pkg || own != whole(own) && whole(own) == whole(s.pkg) {
 				continue
 			}
-			to := floors[own]
+			to := floors[whole(own)]
 			if to >= floor && !s.test() {
 				t.Errorf("%s (floor %d) imports %s (floor %d)", s.file, floor, own, to)
 			}
