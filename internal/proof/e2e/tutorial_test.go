@@ -22,7 +22,9 @@ import (
 var firstPages = []string{"README.md", "docs/tutorial.md", "docs/clients.md"}
 
 // doneAlready are the commands that get a reader as far as TestMain got, and the one that runs this test.
-var doneAlready = []string{"git clone https://github.com/dunlindb/dunlin", "cd dunlin", "go build -o dunlin ./cmd/dunlin", "go test ./..."}
+var doneAlready = []string{
+	"git clone https://github.com/dunlindb/dunlin", "cd dunlin", "go build -o dunlin ./cmd/dunlin", "go install ./cmd/dunlin", "go test ./...",
+}
 
 // patience is how long a read may take to answer as the manual shows, such as after a node was killed.
 const patience = 20 * time.Second
@@ -98,7 +100,7 @@ type reader struct {
 
 func (r *reader) follow(s step) {
 	r.t.Helper()
-	flags, isDev := strings.CutPrefix(s.command, "./dunlin dev")
+	flags, isDev := strings.CutPrefix(strings.Replace(s.command, "go run ./cmd/dunlin", "./dunlin", 1), "./dunlin dev")
 	limit := patience
 	switch {
 	case slices.Contains(doneAlready, s.command):
