@@ -1,0 +1,32 @@
+package house
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// The pages that every user reads stay short. A caveat belongs in docs/known-limits.md, and a capability on a page of its own.
+func TestPagesStayShort(t *testing.T) {
+	for page, limit := range map[string]int{
+		"README.md":            600,
+		"CHANGELOG.md":         800,
+		"docs/consistency.md":  1300,
+		"docs/known-limits.md": 2500,
+	} {
+		checkWords(t, page, limit)
+	}
+}
+
+// checkWords counts words as wc -w does. The path is relative to the repository.
+func checkWords(t *testing.T, page string, limit int) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("../../..", page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n := len(strings.Fields(string(text))); n > limit {
+		t.Errorf("%s has %d words, at most %d", page, n, limit)
+	}
+}
