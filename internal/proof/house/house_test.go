@@ -34,6 +34,7 @@ var floors = map[string]int{
 	"internal/paxos":            1,
 	"internal/staleness":        2, // pure: predicts
 	"internal/session":          2, // pure: what a client has seen
+	"internal/crdt":             2, // pure: values that merge by themselves
 	"internal/replica":          2, // what replicas hold and say: the words of the floors above
 	"internal/spread":           2,
 	"internal/spread/testnet":   4, // for tests
@@ -90,7 +91,7 @@ var owners = map[string][]string{
 }
 
 // pure packages know no network, no disk and no randomness of their own.
-var pure = []string{"ring", "vclock", "internal/replica", "internal/staleness", "internal/session", "internal/paxos", "internal/wire", "internal/proof/checker"}
+var pure = []string{"ring", "vclock", "internal/replica", "internal/staleness", "internal/session", "internal/crdt", "internal/paxos", "internal/wire", "internal/proof/checker"}
 
 const (
 	maxLines     = 600

@@ -1,0 +1,110 @@
+package crdt
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/dunlindb/dunlin/vclock"
+)
+
+// gather joins the siblings of a type that have not expired, tombstones included. It returns their indexes, too.
+// A sibling that does not decode is of no type.
+func gather(o vclock.Object, t Type, now int64) (s state, joined []int) {
+	var states []state
+	for i := range o.Siblings {
+		sibling := &o.Siblings[i]
+		if TypeOf(sibling.ContentType) != t || sibling.Expired(now) {
+			continue
+		}
+		if s, err := decodeState(t, sibling.Value); err == nil {
+			states, joined = append(states, s), append(joined, i)
+		}
+	}
+	return join(states), joined
+}
+
+// join makes one state of several, and may change them.
+func join(states []state) state {
+	if len(states) == 0 {
+		return state{}
+	}
+	var folded []vclock.Actor
+	for i := range states {
+		folded = append(folded, states[i].folded...)
+	}
+	slices.SortFunc(folded, vclock.Actor.Compare)
+	folded = slices.Compact(folded)
+	for i := range states {
+		states[i].fold(folded)
+	}
+	s := states[0]
+	s.folded = folded
+	for i := range states[1:] {
+		t := &states[i+1]
+		s.joinEntries(t) // first, since it asks what each state has seen
+		s.rows = union(s.rows, t.rows, compareRows, joinRow)
+		s.joinBase(t)
+		s.addReceipts(t.receipts)
+	}
+	return s
+}
+
+// union merges two sorted lists into a new one. Of two items that compare equal, combine updates the first by the second.
+func union[T any](a, b []T, compare func(x, y *T) int, combine func(x, y *T)) []T {
+	out := make([]T, 0, max(len(a), len(b))+min(len(a), len(b))/4)
+	for len(a) > 0 && len(b) > 0 {
+		switch c := compare(&a[0], &b[0]); {
+		case c < 0:
+			out, a = append(out, a[0]), a[1:]
+		case c > 0:
+			out, b = append(out, b[0]), b[1:]
+		default:
+			out = append(out, a[0])
+			combine(&out[len(out)-1], &b[0])
+			a, b = a[1:], b[1:]
+		}
+	}
+	return append(append(out, a...), b...)
+}
+
+func joinRow(r, other *row) {
+	if other.to > r.to {
+		r.to, r.sum = other.to, other.sum
+	}
+	if other.cutTo > r.cutTo {
+		r.cutTo, r.cutSum = other.cutTo, other.cutSum
+	}
+}
+
+// joinEntries keeps an entry if both states hold it, or if one does and the other has not seen its write.
+func (s *state) joinEntries(t *state) {
+	a, b := s.entries, t.entries
+	out := make([]entry, 0, max(len(a), len(b)))
+	for len(a) > 0 || len(b) > 0 {
+		c := cmp.Compare(len(b), len(a)) // if one list is at its end, the other is next
+		if len(a) > 0 && len(b) > 0 {
+			c = compareEntries(&a[0], &b[0])
+		}
+		switch {
+		case c == 0, c < 0 && !t.saw(a[0].dot):
+			out = append(out, a[0])
+		case c > 0 && !s.saw(b[0].dot):
+			out = append(out, b[0])
+		}
+		if c <= 0 {
+			a = a[1:]
+		}
+		if c >= 0 {
+			b = b[1:]
+		}
+	}
+	s.entries = out
+}
+
+// joinBase takes the base that is nearer to zero. Both stand for the same rows, so they differ where one was deleted.
+func (s *state) joinBase(t *state) {
+	nearer := cmp.Or(cmp.Compare(abs(t.base), abs(s.base)), cmp.Compare(t.base, s.base)) < 0
+	if t.hasBase && (!s.hasBase || nearer) {
+		s.hasBase, s.base = true, t.base
+	}
+}
