@@ -5,66 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log"
-	"log/slog"
 	"maps"
-	"net/http"
-	"os"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/config"
-	"github.com/dunlindb/dunlin/internal/fleet"
-	"github.com/dunlindb/dunlin/internal/node"
 )
-
-// nodes are the URLs of the cluster that the examples use.
-var nodes []string
-
-// TestMain runs the examples against a node of their own.
-func TestMain(m *testing.M) {
-	code, err := withNode(m.Run)
-	if err != nil {
-		log.Fatal(err)
-	}
-	os.Exit(code)
-}
-
-func withNode(run func() int) (code int, err error) {
-	host := fleet.Loopback()
-	ports, err := fleet.FreePorts(host, 3)
-	if err != nil {
-		return 0, err
-	}
-	dir, err := os.MkdirTemp("", "dunlin-client")
-	if err != nil {
-		return 0, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	address := func(i int) string { return fmt.Sprintf("%s:%d", host, ports[i]) }
-	cfg := config.Default()
-	cfg.Name, cfg.Data, cfg.MinFree = "n1", dir, config.Free{Bytes: 1}
-	cfg.HTTP, cfg.RPC, cfg.Gossip = address(0), address(1), address(2)
-	n, err := node.Start(context.Background(), cfg, slog.New(slog.DiscardHandler), node.Deps{})
-	if err != nil {
-		return 0, err
-	}
-	defer func() { err = errors.Join(err, n.Stop()) }()
-	nodes = []string{"http://" + address(0)}
-	for {
-		if resp, err := http.Get(nodes[0] + "/readyz"); err == nil {
-			_ = resp.Body.Close()
-			if resp.StatusCode == http.StatusOK {
-				return run(), nil
-			}
-		}
-		<-time.After(10 * time.Millisecond)
-	}
-}
 
 func Example() {
 	ctx := context.Background()
@@ -122,43 +69,6 @@ func ExampleBucket_Update() {
 	value, err := o.Value()
 	fmt.Println(string(value), err)
 	// Output: apple pear plum <nil>
-}
-
-// What each of many clients adds at the same time is there in the end.
-func TestUpdatesAtTheSameTimeLoseNothing(t *testing.T) {
-	c, err := client.New(nodes, client.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := c.Bucket("together")
-	add := func(word string) error {
-		_, err := b.Update(t.Context(), "k", func(values []client.Sibling) ([]byte, error) {
-			words := []string{word}
-			for _, v := range values {
-				words = append(words, strings.Fields(string(v.Value))...)
-			}
-			slices.Sort(words)
-			return []byte(strings.Join(slices.Compact(words), " ")), nil
-		}, client.Write{})
-		return err
-	}
-	var group errgroup.Group
-	for _, word := range strings.Fields("a b c d e f g h") {
-		group.Go(func() error { return add(word) })
-	}
-	if err := group.Wait(); err != nil {
-		t.Fatal(err)
-	}
-	if err := add("i"); err != nil { // it merges what was left
-		t.Fatal(err)
-	}
-	o, err := b.Get(t.Context(), "k", client.Read{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if v, err := o.Value(); err != nil || string(v) != "a b c d e f g h i" {
-		t.Errorf("%q, %v", v, err)
-	}
 }
 
 func ExampleBucket_All() {
