@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -72,7 +73,7 @@ func (c *statusCmd) Run(ctx context.Context, s *streams) error {
 func (c *statusCmd) look(ctx context.Context, cluster *client.Client) (clusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	st := clusterStatus{URL: cluster.Endpoints()[0], NotAlive: []string{}}
+	st := clusterStatus{URL: withoutCredentials(cluster.Endpoints()[0]), NotAlive: []string{}}
 	overview, err := cluster.Overview(ctx)
 	if err != nil {
 		return st, plain(err)
@@ -87,6 +88,16 @@ func (c *statusCmd) look(ctx context.Context, cluster *client.Client) (clusterSt
 		}
 	}
 	return st, nil
+}
+
+// withoutCredentials returns the URL of a node for output. Its user or password may be a token.
+func withoutCredentials(endpoint string) string {
+	u, err := url.Parse(endpoint)
+	if err != nil {
+		return ""
+	}
+	u.User = nil
+	return u.String()
 }
 
 func (st clusterStatus) table(w io.Writer) error {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -32,6 +33,19 @@ func TestStatusShowsWhoIsOpen(t *testing.T) {
 	for _, want := range []string{"READY  ACCESS\n", "yes    required\n", "yes    open\n", "yes    ?\n"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
+		}
+	}
+}
+
+func TestStatusDoesNotPrintTheTokenOfAURL(t *testing.T) {
+	node := httptest.NewServer(newFakeCluster())
+	defer node.Close()
+	for _, output := range []string{"table", "json"} {
+		var out strings.Builder
+		url := strings.Replace(node.URL, "//", "//ada:dnl_SECRET@", 1)
+		code := run(t.Context(), []string{"status", "--url", url, "-o", output}, &streams{out: &out, err: &out})
+		if code != 0 || strings.Contains(out.String(), "dnl_") || !strings.Contains(out.String(), node.URL) {
+			t.Errorf("exit code %d:\n%s", code, &out)
 		}
 	}
 }
