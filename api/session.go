@@ -25,6 +25,9 @@ const (
 	wordAll        = "all"
 	sessionSeconds = 3600
 	maxSeen        = 1024 // names that are read from one request
+	// maxCookies is how many cookies one answer sets or deletes. Proxies refuse an answer with a large header, and the client would
+	// then keep the cookies that caused it.
+	maxCookies = 16
 )
 
 // hearsWords are the items of a session whose reads hear more replicas.
@@ -36,6 +39,7 @@ type clientSession struct {
 	until    int64 // when its reads no longer hear more replicas, in Unix seconds
 	byHeader bool
 	marked   bool // the client has the cookie for sessions
+	secure   bool // the client uses HTTPS
 }
 
 // sessionOf returns the session of a request; nil: it has none. always: each client of the bucket has one.
@@ -51,7 +55,7 @@ func sessionOf(r *http.Request, q query, always bool) (*clientSession, *problem)
 	if given && wanted {
 		return sessionOfHeader(text)
 	}
-	s := &clientSession{}
+	s := &clientSession{secure: overHTTPS(r)}
 	if cookies := r.Header["Cookie"]; len(cookies) > 0 && strings.Contains(strings.Join(cookies, ";"), cookieSession) {
 		for _, c := range r.Cookies() {
 			s.marked = s.marked || c.Name == cookieSession
@@ -64,6 +68,15 @@ func sessionOf(r *http.Request, q query, always bool) (*clientSession, *problem)
 		return nil, nil
 	}
 	return s, nil
+}
+
+// overHTTPS reports whether the client uses HTTPS, to this node or to a proxy. A client that lies about it only restricts its own cookies.
+func overHTTPS(r *http.Request) bool {
+	if r.TLS != nil {
+		return true
+	}
+	first, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Proto"), ",")
+	return strings.EqualFold(strings.TrimSpace(first), "https")
 }
 
 func sessionOfHeader(text string) (*clientSession, *problem) {
@@ -195,30 +208,34 @@ func (s *clientSession) answer(h http.Header, a session.Answer) {
 		h[headerSession] = []string{textOf(s.With(c), until)}
 		return
 	}
-	if !s.marked {
-		setCookie(h, cookieSession, "1", "")
-	}
-	for _, n := range c.Forget {
-		name, _ := n.Text()
-		setCookie(h, cookieName+name, "", "0")
-	}
-	for _, n := range c.Set {
-		name, value := n.Text()
-		setCookie(h, cookieName+name, value, strconv.Itoa(sessionSeconds))
-	}
-	// It lasts as long as the latest name that it stands for.
-	if word := hearsWords[c.Hears]; word != "" {
-		setCookie(h, cookieName+word, "1", strconv.Itoa(sessionSeconds))
+	if cookies := s.cookies(c); len(cookies) > 0 {
+		h["Set-Cookie"] = cookies
 	}
 }
 
-// setCookie adds a cookie. Without an age, it ends with the browser.
-func setCookie(h http.Header, name, value, age string) {
-	c := name + "=" + value + "; Path=/"
-	if age != "" {
-		c += "; Max-Age=" + age
+// cookies returns the values of Set-Cookie that make a change. If there is no room to delete a name, it stays true, and a later
+// answer deletes it.
+func (s *clientSession) cookies(c session.Change) (out []string) {
+	attributes := "; Path=/; HttpOnly; SameSite=Lax"
+	if s.secure {
+		attributes += "; Secure"
 	}
-	h["Set-Cookie"] = append(h["Set-Cookie"], c+"; HttpOnly; SameSite=Lax")
+	if !s.marked {
+		out = append(out, cookieSession+"=1"+attributes) // ends with the browser
+	}
+	attributes += "; Max-Age=" + strconv.Itoa(sessionSeconds)
+	for _, n := range c.Set {
+		name, value := n.Text()
+		out = append(out, cookieName+name+"="+value+attributes)
+	}
+	if word := hearsWords[c.Hears]; word != "" { // lasts as long as the latest name that it stands for
+		out = append(out, cookieName+word+"=1"+attributes)
+	}
+	for _, n := range c.Forget[:min(len(c.Forget), maxCookies-len(out))] {
+		name, _ := n.Text()
+		out = append(out, cookieName+name+"=; Path=/; Max-Age=0")
+	}
+	return out
 }
 
 // textOf is the session as the header has it. Its reads hear more replicas until then.

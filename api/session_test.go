@@ -14,6 +14,7 @@ import (
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/session"
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 // browser keeps cookies.
@@ -348,6 +349,82 @@ func TestAListingInASessionHearsAllOfAHigherN(t *testing.T) {
 	for n, r := range map[int]asked{1: {1, coordinator.Quorum}, 2: {2, coordinator.Quorum}, 3: {3, 3}} {
 		if got := s.listed(r, n); got.word != coordinator.All {
 			t.Errorf("old n %d, asked %+v: lists with %+v, which is 3 of 5", n, r, got)
+		}
+	}
+}
+
+// headerSize returns the bytes and the fields of an answer's header.
+func headerSize(h http.Header) (size, fields int) {
+	for name, values := range h {
+		for _, v := range values {
+			size, fields = size+len(name+": "+v+"\r\n"), fields+1
+		}
+	}
+	return size, fields
+}
+
+// A page sends 100 writes at once, so that each answer adds a cookie. The following answers delete the cookies, some at a time.
+func TestManyCookiesGoInSmallAnswers(t *testing.T) {
+	w := newWorld(t, Options{})
+	jar := map[string]string{}
+	keep := func(res *httptest.ResponseRecorder) {
+		if size, fields := headerSize(res.Header()); size > 2048 || fields > 40 {
+			t.Fatalf("a header of %d bytes in %d fields", size, fields)
+		}
+		for _, c := range res.Result().Cookies() {
+			if jar[c.Name] = c.Value; c.MaxAge < 0 {
+				delete(jar, c.Name)
+			}
+		}
+	}
+	for i := range 100 {
+		keep(w.want(204, "PUT", fmt.Sprintf("/kv/b/k%d?w=1", i), "v", "Cookie", "dunlin=1"))
+	}
+	for range 6 {
+		var cookies []string
+		for name, value := range jar {
+			cookies = append(cookies, name+"="+value)
+		}
+		keep(w.want(200, "GET", "/kv/b/k1?r=1", "", "Cookie", strings.Join(cookies, "; ")))
+	}
+	if len(jar) > 32 || jar[cookieName+wordAll] == "" {
+		t.Errorf("%d cookies are left: %v", len(jar), jar)
+	}
+}
+
+// Whatever a session has seen, its part of the header leaves room for the context and the rest within 4 KiB.
+func TestASessionTakesLessThanHalfOfTheHeader(t *testing.T) {
+	const stamp = vclock.Stamp(1) << 57
+	for _, late := range []int{1, 2, session.OnlyHints} {
+		for _, count := range []int{1, 8, 15, 31, 100} {
+			for _, byHeader := range []bool{false, true} {
+				s := &clientSession{byHeader: byHeader, secure: true}
+				for i := range 10 * count {
+					s.Add(session.Name{Key: uint64(i), Counter: 1000, Late: late, Stamp: stamp})
+				}
+				read := session.Answer{Key: 1 << 40, Late: late, Read: true, LastWriteWins: true}
+				for i := range count {
+					read.Object.Siblings = append(read.Object.Siblings, vclock.Sibling{Dot: vclock.Dot{Counter: uint64(1000 + i)}, Stamp: stamp})
+				}
+				h := http.Header{}
+				s.answer(h, read)
+				if size, fields := headerSize(h); size > 1800 || fields > 20 {
+					t.Errorf("late %d, %d siblings, by header %t: %d bytes in %d fields", late, count, byHeader, size, fields)
+				}
+			}
+		}
+	}
+}
+
+func TestCookiesAreSecureOverHTTPS(t *testing.T) {
+	w := newWorld(t, Options{})
+	for _, c := range []struct {
+		base, forwarded string
+		secure          bool
+	}{{"http://n1", "", false}, {"http://n1", "http", false}, {"https://n1", "", true}, {"http://n1", "https", true}, {"http://n1", "https, http", true}} {
+		cookies := w.want(204, "PUT", c.base+"/kv/b/k?w=1&session=true", "v", "X-Forwarded-Proto", c.forwarded).Result().Cookies()
+		if len(cookies) != 2 || cookies[0].Secure != c.secure || cookies[1].Secure != c.secure {
+			t.Errorf("%+v: %v", c, cookies)
 		}
 	}
 }

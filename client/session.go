@@ -18,8 +18,8 @@ const (
 	headerSession = "Dunlin-Session"
 	newSession    = "new"
 
-	// Nodes read at most 1,024 items. Reads that hear all replicas can do without most of them.
-	maxItems = 1000
+	// maxItems keeps the header within the 8 KiB that nginx accepts. Reads that hear all replicas can do without the older items.
+	maxItems = 200
 	hearAll  = "all=1"
 )
 

@@ -22,7 +22,9 @@ const (
 	manyNames    = 16
 	tooManyNames = 32
 	// mostNames is how many are left at most. After tooManyNames, only writes that nothing but hints held have a name.
-	mostNames = 128
+	mostNames = 48
+	// mostSet is how many names one answer adds at most. With mostNames, it keeps the header of an answer within what proxies accept.
+	mostSet = 8
 )
 
 // Session is what a client has seen.
@@ -102,14 +104,14 @@ func (h Hears) enough(n Name) bool {
 	return n.Late == 0 || n.Late == 1 && h == Majority || n.Late != OnlyHints && h == All
 }
 
-// bound makes the session hear more replicas if the change leaves it with many names.
+// bound makes the session hear more replicas if the change adds many names, or leaves it with many.
 func (c *Change) bound(s Session) {
 	for _, step := range []struct {
 		names int
 		hears Hears
 	}{{manyNames, Majority}, {tooManyNames, All}} {
 		next := s.With(*c)
-		if len(next.Names) < step.names {
+		if len(next.Names) < step.names && len(c.Set) <= mostSet {
 			continue
 		}
 		c.Hears = max(next.Hears, step.hears)
@@ -120,6 +122,7 @@ func (c *Change) bound(s Session) {
 		}
 		c.Set = slices.DeleteFunc(c.Set, c.Hears.enough)
 	}
+	c.Set = c.Set[max(0, len(c.Set)-mostSet):]
 	if next := s.With(*c); len(next.Names) > mostNames {
 		c.Forget = append(c.Forget, next.Names[:len(next.Names)-mostNames]...)
 	}
