@@ -111,6 +111,7 @@ type Options struct {
 	MaxValue       int           // bytes of the largest value; 1 MiB
 	DefaultTimeout time.Duration // of a request that gives none; 5 s
 	MaxInFlight    int           // requests worked on at once; 1024
+	MaxHeld        int           // bytes of results that a batch holds while its client still sends; 32 MiB
 	Durability     string        // Fsync or OS; Fsync
 	R, W           string        // a number, one, quorum or all, where neither request nor bucket says; quorum
 
@@ -135,6 +136,7 @@ func (o Options) withDefaults() Options {
 	o.MaxValue = cmp.Or(o.MaxValue, 1<<20)
 	o.DefaultTimeout = cmp.Or(o.DefaultTimeout, 5*time.Second)
 	o.MaxInFlight = cmp.Or(o.MaxInFlight, 1024)
+	o.MaxHeld = cmp.Or(o.MaxHeld, 32<<20)
 	o.Durability = cmp.Or(o.Durability, Fsync)
 	o.Audit = cmp.Or(o.Audit, AuditChanges)
 	o.R = cmp.Or(o.R, "quorum")
@@ -159,7 +161,7 @@ func (o Options) validate() error {
 		return fmt.Errorf("api: option Durability: %q, want %s or %s", o.Durability, Fsync, OS)
 	case o.Audit != AuditChanges && o.Audit != AuditWrites && o.Audit != AuditAll:
 		return fmt.Errorf("api: option Audit: %q, want %s, %s or %s", o.Audit, AuditChanges, AuditWrites, AuditAll)
-	case o.MaxValue < 0 || o.MaxInFlight < 0 || o.MaxConns < 0:
+	case o.MaxValue < 0 || o.MaxInFlight < 0 || o.MaxHeld < 0 || o.MaxConns < 0:
 		return errors.New("api: an option that counts is negative")
 	case o.DefaultTimeout < 0 || o.DefaultTimeout > MaxTimeout:
 		return fmt.Errorf("api: option DefaultTimeout: %s, want at most %s", o.DefaultTimeout, MaxTimeout)
@@ -180,8 +182,9 @@ type api struct {
 	asClient  *http.Client             // asks other nodes as their clients do, never through a proxy
 	exporter  http.Handler             // of the metrics, to Prometheus
 	layouts   atomic.Pointer[ring.Epochs]
-	required  atomic.Bool // clients need credentials, except for /livez and /readyz
-	refusals  rate        // that are logged
+	required  atomic.Bool  // clients need credentials, except for /livez and /readyz
+	spooled   atomic.Int64 // bytes in the spools of all batches
+	refusals  rate         // that are logged
 	strangers strangers
 }
 

@@ -28,7 +28,7 @@ const (
 func (a *api) lineLimit() int { return 2*a.opt.MaxValue + 64<<10 }
 
 // batch does one operation a line, in any order, and answers one result a line, in the order of the operations. The
-// results are sent while operations are still read.
+// spool decides when the results are sent.
 func (a *api) batch(w http.ResponseWriter, r *http.Request, q query) *problem {
 	if p := q.untraced(); p != nil {
 		return p
@@ -54,25 +54,48 @@ func (a *api) batch(w http.ResponseWriter, r *http.Request, q query) *problem {
 	w.Header().Set("Content-Type", ndjson)
 	w.Header().Set("Cache-Control", "no-store")
 
-	results := make(chan chan resultJSON, batchWorkers)
-	done := make(chan struct{})
 	// Each operation has the whole timeout, however long the batch waited.
 	ctx, cancel := context.WithCancel(context.WithValue(r.Context(), waitedKey{}, time.Duration(0)))
 	defer cancel()
-	body := &timedBody{body: r.Body, rc: rc, most: a.opt.BodyTimeout}
+	out := newSpool(r, a.opt.MaxHeld, &a.spooled)
+	body := &timedBody{body: out.watch(r.Body), rc: rc, most: a.opt.BodyTimeout}
 	defer body.leave()
 	in := &lines{body: bufio.NewReaderSize(body, 64<<10), limit: a.lineLimit(), next: body.next}
-	go func() {
-		defer close(done)
-		if err := a.sendResults(w, rc, results); err != nil {
+	results := make(chan chan resultJSON, batchWorkers)
+	var answering sync.WaitGroup
+	answering.Go(func() { collectResults(results, out) })
+	answering.Go(func() {
+		if err := out.sendTo(w); err != nil {
 			in.stopped.Store(true) // nobody reads the rest: begin nothing more
 			cancel()
 		}
-	}()
-	a.runBatch(r.WithContext(ctx), in, q, results)
+	})
+	a.runBatch(r.WithContext(ctx), batchInput{in, out}, q, results)
 	close(results)
-	<-done
+	answering.Wait()
 	return nil
+}
+
+// errUnread ends a batch whose client does not take its results.
+var errUnread = errors.New("the results are not read")
+
+// batchInput yields the lines of a batch for as long as there is room for their results.
+type batchInput struct {
+	lines   *lines
+	results *spool
+}
+
+// read returns the next line. If the client waits to send while its results wait to be read, read drops all remaining lines and
+// returns errUnread.
+func (in batchInput) read() ([]byte, error) {
+	line, err := in.lines.read()
+	if errors.Is(err, io.EOF) || !in.results.stalled() {
+		return line, err
+	}
+	for !errors.Is(err, io.EOF) {
+		_, err = in.lines.read()
+	}
+	return nil, errUnread
 }
 
 // mostReplicas returns the highest number of replicas that a key has of any bucket that the client may read.
@@ -100,7 +123,7 @@ func (a *api) checkBatch(q query, n replicas) *problem {
 // runBatch reads lines and starts their operations. Each operation sends its result to a channel of its own. Operations on one
 // key are done in their order. The batch has one slot among the admitted requests. A further operation at once
 // takes another slot if one is free; else the batch does that operation before it reads on.
-func (a *api) runBatch(r *http.Request, in *lines, q query, results chan<- chan resultJSON) {
+func (a *api) runBatch(r *http.Request, in batchInput, q query, results chan<- chan resultJSON) {
 	slots := make(chan struct{}, batchWorkers)
 	var order keyOrder
 	for {
@@ -181,33 +204,28 @@ func (k *keyOrder) enter(o operation) (before <-chan struct{}, finish func()) {
 }
 
 func (a *api) lineFailure(err error) *problem {
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return newProblem(http.StatusRequestTimeout, "slow-body", fmt.Sprintf("no line came within %s; the batch ends here", a.opt.BodyTimeout))
+	switch {
+	case errors.Is(err, errUnread):
+		return newProblem(http.StatusRequestEntityTooLarge, "too-large", fmt.Sprintf("the node holds at most %d MiB of results that the "+
+			"client has not read; this line and all later ones were not done: send them in smaller batches", a.opt.MaxHeld>>20))
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return newProblem(http.StatusRequestTimeout, "slow-body", fmt.Sprintf("no line came within %s; the batch ends here: "+
+			"send the remaining lines again, in smaller batches if a proxy is in between", a.opt.BodyTimeout))
 	}
 	return badRequest("the batch ends here: " + err.Error())
 }
 
-// sendResults writes the results in their order. After an error it drops the remaining results.
-func (a *api) sendResults(w http.ResponseWriter, rc *http.ResponseController, results <-chan chan resultJSON) error {
-	out := bufio.NewWriterSize(w, 64<<10)
-	var failed error
+// collectResults writes the results into the spool in their order, and closes it. If the client has gone, the spool refuses them
+// and sendTo reports that.
+func collectResults(results <-chan chan resultJSON, to *spool) {
+	defer to.close()
+	out := bufio.NewWriterSize(to, spoolChunk)
 	for turn := range results {
-		res := <-turn
-		if failed != nil {
-			continue
-		}
-		_, failed = out.Write(jsonLine(res))
-		// While more results are ready, they are collected and sent together.
-		if failed == nil && len(results) == 0 {
-			if failed = out.Flush(); failed == nil {
-				failed = rc.Flush()
-			}
+		_, _ = out.Write(jsonLine(<-turn))
+		if len(results) == 0 { // results that follow each other closely are sent together
+			_ = out.Flush()
 		}
 	}
-	if failed == nil {
-		failed = out.Flush()
-	}
-	return failed
 }
 
 func failed(p *problem) resultJSON { return resultJSON{Status: p.Status, Problem: p} }
