@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"time"
 
 	"github.com/dunlindb/dunlin/api"
 	"github.com/dunlindb/dunlin/internal/config"
@@ -19,6 +20,8 @@ const (
 	// leastSecret is how many characters a secret needs that protects users' data. A shorter secret can be guessed from one overheard
 	// handshake of two nodes, or from one credential of the operator.
 	leastSecret = 16
+	// askLimit is how long a member may take to say whether it requires credentials.
+	askLimit = 2 * time.Second
 )
 
 // decideAccess completes --access by what the data directory remembers: a forgotten variable must not open a node that required
@@ -95,7 +98,7 @@ func (n *Node) closeAsOthers(ctx context.Context, old []ring.NodeID) error {
 
 // accessOf asks a member for its --access. Older programs do not know it, and are open.
 func (n *Node) accessOf(ctx context.Context, id ring.NodeID) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, learnLimit)
+	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
 	body, err := n.transport.Call(ctx, id, api.EndpointReport, nil)
 	if isOlder(err) {

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/api"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/cluster"
+	"github.com/dunlindb/dunlin/internal/lifecycle"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -18,21 +18,21 @@ import (
 
 // local is the store as the coordinator sees it.
 type local struct {
-	store    *storage.Store
-	verified *verification
+	store *storage.Store
+	gate  *lifecycle.Gate
 }
 
 // withheld says that a copy counts in no read, and holds nothing. Since the directory was copied, keys may have been removed for
 // good whose old values are in it.
 func (l local) withheld(k replica.Key) (c replica.Copy, older bool) {
-	return replica.Copy{Incomplete: true, Round: l.store.Round(k.Partition)}, l.verified.outOfService() != nil
+	return replica.Copy{Incomplete: true, Round: l.store.Round(k.Partition)}, l.gate.InService() != nil
 }
 
 // mark says what may be missing in the copy of a key's partition. Until others have told this node whether its directory is the
 // latest one, anything may: then no read of another node counts on it.
 func (l local) mark(k replica.Key) replica.Mark {
 	mark, _ := l.store.MarksOf(k)
-	if l.verified.err() != nil {
+	if l.gate.Ready() != nil {
 		mark |= replica.MarkDamaged
 	}
 	return mark
@@ -88,7 +88,7 @@ func copyOf(s storage.Stored, mark replica.Mark) replica.Copy {
 func (l local) MintAsync(
 	ctx context.Context, k replica.Key, w vclock.Write, applied func(coordinator.Applied), done func(coordinator.Applied, error),
 ) (abandon func() bool) {
-	if err := l.verified.refusal(); err != nil {
+	if err := l.gate.Writable(); err != nil {
 		done(coordinator.Applied{}, err)
 		return func() bool { return false }
 	}
@@ -102,7 +102,7 @@ func (l local) MintAsync(
 
 // Merge implements coordinator.Local.
 func (l local) Merge(ctx context.Context, k replica.Key, o vclock.Object, how replica.MergeOptions) (bool, error) {
-	if err := l.verified.refusal(); err != nil {
+	if err := l.gate.Writable(); err != nil {
 		return false, err
 	}
 	ack, err := l.store.Merge(ctx, k, o, how)
@@ -111,7 +111,7 @@ func (l local) Merge(ctx context.Context, k replica.Key, o vclock.Object, how re
 
 // MergeAsync implements coordinator.Local.
 func (l local) MergeAsync(k replica.Key, o vclock.Object, how replica.MergeOptions, left time.Duration, done func(bool, error)) {
-	if err := l.verified.refusal(); err != nil {
+	if err := l.gate.Writable(); err != nil {
 		done(false, err)
 		return
 	}
@@ -168,9 +168,9 @@ func (m meta) ListMeta(prefix string) (map[string][]byte, error) {
 // view is the cluster, with this node's own readiness, as the HTTP interface sees it.
 type view struct {
 	*cluster.Cluster
-	store    *storage.Store
-	data     string // the data directory
-	verified *verification
+	store *storage.Store
+	data  string // the data directory
+	gate  *lifecycle.Gate
 }
 
 // Ready implements api.Cluster: nil when this node can serve clients.
@@ -178,7 +178,7 @@ func (v view) Ready() error {
 	if err := v.Cluster.Ready(); err != nil {
 		return err
 	}
-	if err := v.verified.err(); err != nil {
+	if err := v.gate.Ready(); err != nil {
 		return err
 	}
 	return v.store.Healthy()

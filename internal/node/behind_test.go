@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dunlindb/dunlin/internal/lifecycle"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -42,7 +42,7 @@ func TestBehindIsAlsoWhatLeftThePartition(t *testing.T) {
 		t.Fatal(err)
 	}
 	for what, e := range map[string]*ring.Epochs{"preparing": epochsOf(l), "changing": epochsOf(l, next), "through": epochsOf(next)} {
-		r := receiver{ownCopy{store}, func() *ring.Epochs { return e }, self, &verification{}}
+		r := receiver{ownCopy{store}, func() *ring.Epochs { return e }, self, &lifecycle.Gate{}}
 		for p := range 8 {
 			want := []int{p}
 			if e.Holds(8+p, self) {

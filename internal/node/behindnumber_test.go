@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/lifecycle"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/ring"
@@ -36,7 +37,7 @@ func TestBehindWhileABucketIsNumbered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := receiver{ownCopy{store}, func() *ring.Epochs { return e }, self, &verification{}}
+	r := receiver{ownCopy{store}, func() *ring.Epochs { return e }, self, &lifecycle.Gate{}}
 	hold.Store(true)
 	done := make(chan error, 2)
 	go func() { done <- store.Number(t.Context(), []string{"x"}) }()

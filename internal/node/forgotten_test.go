@@ -121,7 +121,7 @@ func forgetHost(t *testing.T, up int) {
 	stop(nodes[:up]...)
 	<-time.After(10 * time.Second) // n4 and n5 would exchange keys
 	stop(nodes[3], joined)
-	if nodes[3].verified.outOfService() == nil {
+	if nodes[3].gate.InService() == nil {
 		t.Error("n4 was in service again while it stopped")
 	}
 	for i := range backups {

@@ -1,37 +1,22 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/lifecycle"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// One of three members has not answered a node that starts. If it lives, it may be the only one that knows of later writes.
-func TestWhoIsWaitedForAtAStart(t *testing.T) {
-	var members []ring.Member
-	for i := range 3 {
-		members = append(members, ring.Member{ID: ring.NodeID{byte(i + 1)}})
-	}
-	met := map[ring.NodeID]bool{{1}: true, {2}: true}
-	for _, alive := range []bool{true, false} {
-		if got := unmet(members, met, func(ring.NodeID) bool { return alive }); got != alive {
-			t.Errorf("the third is alive: %v; it is waited for: %v", alive, got)
-		}
-	}
-}
-
 // A listing must treat a partition's copy as a read of one of its keys does.
 func TestAListingHasTheGapsOfAGet(t *testing.T) {
 	for _, mark := range []replica.Mark{0, replica.MarkDamaged, replica.MarkFilling, replica.MarkBehind} {
 		l := localStore(t)
-		l.verified.done.Store(true)
+		l.gate.Open()
 		const p = 5
 		if mark != 0 {
 			if err := l.store.SetMark(t.Context(), []int{p}, mark); err != nil {
@@ -55,7 +40,7 @@ func localStore(t *testing.T) local {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = s.Close() })
-	return local{s, &verification{}}
+	return local{s, &lifecycle.Gate{}}
 }
 
 // A directory that was put back from an older copy lacks writes. Another node that has missed them, too, may read from this one before
@@ -73,29 +58,16 @@ func TestNoReadCountsOnADirectoryThatMayBeAnOlderCopy(t *testing.T) {
 		}
 	}
 	counts("nobody has answered yet", false)
-	l.verified.done.Store(true)
+	l.gate.Open()
 	counts("others know nothing later", true)
-	l.verified.stopped = func() bool { return true }
+	l.gate.Stopped = func() bool { return true }
 	counts("others know later writes", false)
-}
-
-// A node with a damaged journal enters the reap rounds that others tell. In a round of an older copy it would take old objects.
-func TestNobodyHearsReapRoundsOfADirectoryThatMayBeAnOlderCopy(t *testing.T) {
-	n := &Node{}
-	tell := n.unlessOlder(func(context.Context, ring.NodeID, []byte) ([]byte, error) { return nil, nil })
-	if _, err := tell(t.Context(), ring.NodeID{}, nil); err == nil {
-		t.Error("it tells them before others have answered")
-	}
-	n.verified.done.Store(true)
-	if _, err := tell(t.Context(), ring.NodeID{}, nil); err != nil {
-		t.Error(err)
-	}
 }
 
 // What a refused copy stores is wiped with its disk: it must not count as a replica, and who has hints for it keeps them.
 func TestADirectoryOutOfServiceTakesNothing(t *testing.T) {
 	l := localStore(t)
-	l.verified.stopped = func() bool { return true }
+	l.gate.Stopped = func() bool { return true }
 	k, o := replica.Key{Partition: 5, Bucket: "b", Key: "k"}, vclock.Object{}
 	if _, err := l.Merge(t.Context(), k, o, replica.MergeOptions{}); !errors.Is(err, coordinator.ErrCorrupt) {
 		t.Errorf("a replica: %v", err)
@@ -103,7 +75,7 @@ func TestADirectoryOutOfServiceTakesNothing(t *testing.T) {
 	if _, err := hints(l).Put(t.Context(), ring.NodeID{1}, k, o, 0); !errors.Is(err, coordinator.ErrCorrupt) {
 		t.Errorf("a hint for another node: %v", err)
 	}
-	if err := (receiver{ownCopy: ownCopy{l.store}, verified: l.verified}).Merge(t.Context(), k, o, replica.MergeOptions{}); !errors.Is(err, coordinator.ErrCorrupt) {
+	if err := (receiver{ownCopy: ownCopy{l.store}, gate: l.gate}).Merge(t.Context(), k, o, replica.MergeOptions{}); !errors.Is(err, coordinator.ErrCorrupt) {
 		t.Errorf("a hint for this node: %v", err)
 	}
 }

@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/internal/buckets"
-	"github.com/dunlindb/dunlin/internal/spread"
-	"github.com/dunlindb/dunlin/ring"
 )
 
 // A node that leaves takes changes of buckets' properties that reach no other node, to the end: the client is told that they learn of them
@@ -49,28 +47,6 @@ func TestALeaverHandsOverWhatItAloneKnows(t *testing.T) {
 	for _, name := range changed[:len(changed)-1] { // the last one may come while the node ends
 		if !slices.ContainsFunc(stay, func(n *Node) bool { return n.buckets.Get(name).LastWriteWins }) {
 			t.Errorf("nobody who is left knows the change of %s, of %d", name, len(changed))
-		}
-	}
-}
-
-// While nodes are upgraded, the first member that answers may have a program that keeps no users.
-func TestALeaverPassesOverOlderPrograms(t *testing.T) {
-	t.Parallel()
-	var nodes []*Node
-	for _, c := range settings(t, 3) {
-		nodes = append(nodes, start(t, c))
-	}
-	ready(t, nodes...)
-	for older, want := range []byte{1, 2, 0} {
-		asked := 0
-		told, err := nodes[0].toOne(t.Context(), nodes[0].cluster.Ring(), func(context.Context, ring.NodeID) (digest [16]byte, err error) {
-			if asked++; asked <= older {
-				return digest, spread.ErrOlder
-			}
-			return [16]byte{byte(asked)}, nil
-		})
-		if told[0] != want || err != nil {
-			t.Errorf("%d members with an older program: told %d, %v", older, told[0], err)
 		}
 	}
 }

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/hinted"
+	"github.com/dunlindb/dunlin/internal/lifecycle"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -17,14 +17,14 @@ import (
 
 // hints is the store's hints as the coordinator sees them.
 type hints struct {
-	store    *storage.Store
-	verified *verification
+	store *storage.Store
+	gate  *lifecycle.Gate
 }
 
 // Put implements coordinator.Hints. A hint that finds no room is refused, and its range is durably marked, so that
 // the target learns that it missed something.
 func (h hints) Put(ctx context.Context, target ring.NodeID, k replica.Key, o vclock.Object, round uint64) (bool, error) {
-	if err := h.verified.refusal(); err != nil {
+	if err := h.gate.Writable(); err != nil {
 		return false, err
 	}
 	ack, err := h.store.PutHint(ctx, target, k, o, round)
@@ -35,7 +35,7 @@ func (h hints) Put(ctx context.Context, target ring.NodeID, k replica.Key, o vcl
 func (h hints) Mint(
 	ctx context.Context, target ring.NodeID, k replica.Key, w vclock.Write, applied func(coordinator.Applied),
 ) (coordinator.Applied, error) {
-	if err := h.verified.refusal(); err != nil {
+	if err := h.gate.Writable(); err != nil {
 		return coordinator.Applied{}, err
 	}
 	m, ack, err := h.store.MintHint(ctx, target, k, w, func(m vclock.Minted, round uint64) {
@@ -57,7 +57,7 @@ func (h hints) dropped(ctx context.Context, target ring.NodeID, k replica.Key, e
 
 // Get implements coordinator.Hints. The hints of an older copy may be of keys that were removed for good. Nor may it say that it has none.
 func (h hints) Get(k replica.Key) (replica.Copy, bool, error) {
-	if err := h.verified.refusal(); err != nil {
+	if err := h.gate.Writable(); err != nil {
 		return replica.Copy{}, false, err
 	}
 	o, found, round, err := h.store.HintsOf(k)
@@ -102,14 +102,14 @@ func (q hintQueue) giveUp(h replica.Hint) error {
 // receiver is this node's copy as other nodes' hints reach it.
 type receiver struct {
 	ownCopy
-	epochs   func() *ring.Epochs
-	self     ring.NodeID
-	verified *verification
+	epochs func() *ring.Epochs
+	self   ring.NodeID
+	gate   *lifecycle.Gate
 }
 
 // Merge implements hinted.Receiver.
 func (r receiver) Merge(ctx context.Context, k replica.Key, o vclock.Object, opt replica.MergeOptions) error {
-	if err := r.verified.refusal(); err != nil {
+	if err := r.gate.Writable(); err != nil {
 		return err
 	}
 	return r.ownCopy.Merge(ctx, k, o, opt)

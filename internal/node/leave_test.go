@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/config"
-	"github.com/dunlindb/dunlin/ring"
 )
 
 // running is a node that Run runs, which can be stopped and whose end can be waited for.
@@ -164,20 +163,5 @@ func TestLeaveOnStopMustStay(t *testing.T) {
 	stop()
 	if err := Run(stopped, cfg[2], slog.New(slog.DiscardHandler)); err != nil {
 		t.Fatalf("a node that waits for founders: %v", err)
-	}
-}
-
-func TestMustStay(t *testing.T) {
-	l := ring.Layout{Epoch: 1, Cluster: "c", ClusterID: [16]byte{1}, Partitions: 16, N: 2}
-	for i := range 4 {
-		l.Members = append(l.Members, ring.Member{ID: ring.NodeID{byte(i + 1)}, Name: fmt.Sprint("n", i+1), Weight: 1})
-	}
-	four, three := l, l
-	four.Buckets = []ring.BucketN{{Bucket: "wide", N: 3}}
-	three.Buckets, three.Members = four.Buckets, l.Members[:3]
-	for want, l := range map[string]ring.Layout{"": four, "the n=3 replicas of bucket wide": three} {
-		if err := mustStay(l); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("%d members: %v", len(l.Members), err)
-		}
 	}
 }

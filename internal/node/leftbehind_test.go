@@ -22,7 +22,7 @@ func TestANodeThatWasLeftBehindAcknowledgesNoWriteAfterARestart(t *testing.T) {
 	saveState(t, cfgs[2], "behind", []byte("left behind: others went on without this node"))
 	nodes[2] = start(t, cfgs[2])
 	wait(t, "n3 is alive, and has met the others", func() error {
-		if !nodes[0].cluster.Alive(nodes[2].self()) || !nodes[2].verified.done.Load() {
+		if !nodes[0].cluster.Alive(nodes[2].self()) || !nodes[2].gate.Opened() {
 			return fmt.Errorf("not yet: %w", nodes[2].cluster.Ready())
 		}
 		return nil

@@ -7,13 +7,10 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -26,7 +23,9 @@ import (
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/lifecycle"
 	"github.com/dunlindb/dunlin/internal/reaper"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/internal/transport"
 	"github.com/dunlindb/dunlin/ring"
@@ -75,10 +74,8 @@ type Node struct {
 	syncer      *antientropy.Syncer
 	healer      atomic.Pointer[antientropy.Syncer] // syncer, for the store, which may meet damage before there is one
 	reaper      *reaper.Reaper
-	verified    verification
-	dropping    chan struct{} // holds one while partitions are dropped
-	swept       chan struct{} // has sweep look again
-	handover    handover
+	gate        *lifecycle.Gate
+	life        *lifecycle.Manager
 	handler     *api.Handler
 	http        *api.Server
 	registry    *prometheus.Registry
@@ -104,6 +101,26 @@ func Run(ctx context.Context, cfg config.Config, log *slog.Logger) error {
 	return errors.Join(err, n.Stop())
 }
 
+// leaveOnStop lets the node leave its cluster, if the settings say so, and waits until it has handed over what it holds.
+// Nil means that the disk holds nothing that the cluster needs. A node that cannot go on meanwhile returns that error.
+func (n *Node) leaveOnStop() error {
+	if !n.cfg.LeaveOnStop {
+		return nil
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	left := make(chan error, 1)
+	go func() { left <- n.life.Leave(ctx, n.cfg.LeaveTimeout) }()
+	select {
+	case err := <-left:
+		return err
+	case err := <-n.Failed():
+		cancel()
+		<-left
+		return err
+	}
+}
+
 // Start builds a node and starts it. It returns when the node answers clients; whether it can serve them, /readyz
 // tells.
 func Start(ctx context.Context, cfg config.Config, log *slog.Logger, deps Deps) (*Node, error) {
@@ -114,8 +131,7 @@ func Start(ctx context.Context, cfg config.Config, log *slog.Logger, deps Deps) 
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, deps: deps, log: log.With("node", cfg.Name), failed: make(chan error, 1), swept: make(chan struct{}, 1), dropping: make(chan struct{}, 1)}
-	n.handover.wanted = make(chan struct{}, 1)
+	n := &Node{cfg: cfg, deps: deps, log: log.With("node", cfg.Name), failed: make(chan error, 1), gate: &lifecycle.Gate{}, life: lifecycle.New()}
 	n.registry = prometheus.NewRegistry()
 	n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	// Each step needs the ones before it: the disk says who this node is; the listeners must be open before others
@@ -210,7 +226,7 @@ func (n *Node) storeOptions() storage.Options {
 		o.CacheBytes = -1
 	}
 	if e := n.cluster.Epochs(); e != nil {
-		o.Partitions, o.Numbered = e.Q(), numbered(e)
+		o.Partitions, o.Numbered = e.Q(), lifecycle.Numbered(e)
 	}
 	if n.cfg.Durability == config.DurabilityOS {
 		o.Durability = storage.OS
@@ -261,7 +277,9 @@ func (n *Node) loadCluster(ctx context.Context) error {
 		Self: n.self(), Name: n.cfg.Name, Cluster: n.cfg.Cluster, Secret: n.cfg.Secret, Accept: n.cfg.AcceptedSecrets(), Zone: n.cfg.Zone,
 		Weight: n.cfg.Weight, N: n.cfg.N, Partitions: n.cfg.Partitions,
 		HTTPAddr: n.addressForClients(host, ip), RPCAddr: rpcAddr(host, n.cfg.RPC),
-		GossipBind: n.cfg.Gossip, AdvertiseIP: ip, Replace: n.cfg.Replace, MayVote: n.verified.err, Prepare: n.prepare, Incomplete: n.incomplete, HandedOver: n.settingsKnown, Fresh: n.dir.Identity().Fresh, State: n.dir, Logger: n.log,
+		GossipBind: n.cfg.Gossip, AdvertiseIP: ip, Replace: n.cfg.Replace, MayVote: n.gate.Ready,
+		Prepare: n.life.Prepare, Incomplete: n.life.Incomplete, HandedOver: n.life.HandedOver,
+		Fresh: n.dir.Identity().Fresh, State: n.dir, Logger: n.log,
 	}
 	for _, s := range n.cfg.Seeds {
 		cc.Seeds = append(cc.Seeds, cluster.Seed{Name: s.Name, Addr: s.Addr})
@@ -272,7 +290,7 @@ func (n *Node) loadCluster(ctx context.Context) error {
 	if n.cluster, err = cluster.New(cc); err != nil {
 		return err
 	}
-	n.verified.stopped, n.verified.inDoubt = n.cluster.Stopped, n.cluster.InDoubt
+	n.gate.Stopped, n.gate.InDoubt = n.cluster.Stopped, n.cluster.InDoubt
 	return nil
 }
 
@@ -306,7 +324,7 @@ func rpcAddr(host, listen string) string {
 func (n *Node) self() ring.NodeID { return n.dir.Identity().Node }
 
 func (n *Node) joinProtocols() (err error) {
-	n.verified.lostRounds = n.store.MayHaveLostRounds
+	n.gate.LostRounds = n.store.MayHaveLostRounds
 	var hlc vclock.HLC
 	now := n.deps.Now
 	if now == nil {
@@ -329,8 +347,8 @@ func (n *Node) joinProtocols() (err error) {
 		return err
 	}
 	n.coordinator, err = coordinator.New(coordinator.Deps{
-		Self: n.self(), Local: local{n.store, &n.verified}, Hints: hints{n.store, &n.verified}, Peers: n.transport, View: n.cluster, Log: n.log, Registry: n.registry, Now: n.deps.Now,
-		CatchUp: n.catchUp,
+		Self: n.self(), Local: local{n.store, n.gate}, Hints: hints{n.store, n.gate}, Peers: n.transport, View: n.cluster, Log: n.log, Registry: n.registry, Now: n.deps.Now,
+		CatchUp: n.life.CatchUp,
 		Everywhere: func(k replica.Key, d vclock.Digest) bool {
 			healer := n.healer.Load()
 			return healer != nil && healer.Everywhere(k, d)
@@ -342,16 +360,16 @@ func (n *Node) joinProtocols() (err error) {
 	}
 	n.onStop(n.coordinator.Close)
 	n.handoff, err = hinted.New(hinted.Deps{
-		Self: n.self(), Store: hintQueue{n.store}, Receiver: receiver{ownCopy{n.store}, n.cluster.Epochs, n.self(), &n.verified},
-		Peers: unlessOlderCaller{n.transport, &n.verified}, View: n.cluster, Log: n.log, Registry: n.registry,
-		CatchUp: n.catchUp,
+		Self: n.self(), Store: hintQueue{n.store}, Receiver: receiver{ownCopy{n.store}, n.cluster.Epochs, n.self(), n.gate},
+		Peers: n.gate.CallIfCurrent(n.transport), View: n.cluster, Log: n.log, Registry: n.registry,
+		CatchUp: n.life.CatchUp,
 	}, hinted.Options{})
 	if err != nil {
 		return err
 	}
 	n.syncer, err = antientropy.New(antientropy.Deps{
-		Self: n.self(), Local: ownCopy{n.store}, Peers: unlessOlderCaller{n.transport, &n.verified}, View: n.cluster, Log: n.log, Registry: n.registry,
-		CatchUp:  n.catchUp,
+		Self: n.self(), Local: ownCopy{n.store}, Peers: n.gate.CallIfCurrent(n.transport), View: n.cluster, Log: n.log, Registry: n.registry,
+		CatchUp:  n.life.CatchUp,
 		Progress: n.cluster.Look,
 		Load: func() antientropy.Load {
 			under, begun := n.coordinator.Load()
@@ -363,7 +381,7 @@ func (n *Node) joinProtocols() (err error) {
 	}
 	n.healer.Store(n.syncer)
 	n.reaper, err = reaper.New(reaper.Deps{
-		Self: n.self(), Store: n.store, State: n.dir, Peers: n.transport, View: reaperView{n.cluster, &n.verified}, Known: n.cluster.KnownToAll, Log: n.log,
+		Self: n.self(), Store: n.store, State: n.dir, Peers: n.transport, View: reaperView{n.cluster, n.gate}, Known: n.cluster.KnownToAll, Log: n.log,
 		Registry: n.registry, Now: n.deps.Now,
 	}, n.reaping())
 	if err != nil {
@@ -372,6 +390,11 @@ func (n *Node) joinProtocols() (err error) {
 	if n.handler, err = n.newHandler(); err != nil {
 		return err
 	}
+	n.life.Connect(lifecycle.Deps{
+		Self: n.self(), Fresh: n.dir.Identity().Fresh, Gate: n.gate, Cluster: n.cluster, Store: n.store, Peers: n.transport,
+		Syncer: n.syncer, Reaper: n.reaper, Handoff: n.handoff, Buckets: n.buckets, Access: n.access, Log: n.log,
+		LivePeers: n.livePeers, Joining: n.closeAsOthers,
+	})
 	n.route()
 	return nil
 }
@@ -391,12 +414,12 @@ func (n *Node) route() {
 	}
 	for endpoint, h := range n.syncer.Handlers() {
 		if endpoint == antientropy.EndpointObjects {
-			h = n.unlessRefusing(h)
+			h = n.gate.IfWritable(h)
 		}
-		n.transport.Handle(endpoint, n.unlessOlder(transport.Handler(h)))
+		n.transport.Handle(endpoint, n.gate.IfCurrent(transport.Handler(h)))
 	}
 	for endpoint, h := range n.reaper.Handlers() {
-		n.transport.Handle(endpoint, n.unlessOlder(h))
+		n.transport.Handle(endpoint, n.gate.IfCurrent(h))
 	}
 	for endpoint, h := range n.handoff.Handlers() {
 		n.transport.Handle(endpoint, h)
@@ -405,10 +428,10 @@ func (n *Node) route() {
 		n.transport.Handle(endpoint, h)
 	}
 	for endpoint, h := range n.buckets.Handlers() {
-		n.transport.Handle(endpoint, n.unlessOlder(h))
+		n.transport.Handle(endpoint, n.gate.IfCurrent(h))
 	}
 	for endpoint, h := range n.access.Handlers() {
-		n.transport.Handle(endpoint, n.unlessOlder(h))
+		n.transport.Handle(endpoint, n.gate.IfCurrent(h))
 	}
 	for endpoint, h := range n.handler.Handlers() {
 		n.transport.Handle(endpoint, h)
@@ -466,15 +489,8 @@ func (n *Node) startCluster(ctx context.Context) error {
 	n.reaper.Start()
 	n.onStop(n.reaper.Close)
 	n.cluster.Subscribe(n.heard)
-	life, end := context.WithCancel(context.Background())
-	var background sync.WaitGroup
-	background.Go(func() { n.verify(life) })
-	background.Go(func() { n.sweep(life) })
-	background.Go(func() { n.handOver(life) })
-	n.onStop(func() {
-		end()
-		background.Wait()
-	})
+	n.life.Start()
+	n.onStop(n.life.Close)
 	done := make(chan struct{})
 	n.onStop(func() { close(done) })
 	go func() {
@@ -498,10 +514,7 @@ func (n *Node) heard(e cluster.Event) {
 		for _, id := range n.cluster.Removed() {
 			n.transport.Disconnect(id)
 		}
-		select {
-		case n.swept <- struct{}{}:
-		default:
-		}
+		n.life.EpochChanged()
 	}
 }
 
@@ -517,7 +530,7 @@ func (n *Node) clientOptions() api.Options {
 	return opt
 }
 
-func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), &n.verified} }
+func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), n.gate} }
 
 func (n *Node) newHandler() (*api.Handler, error) {
 	return api.New(api.Deps{
@@ -562,21 +575,4 @@ func (n *Node) serveClients(context.Context) error {
 		n.log.Warn(warning, "op", "access")
 	}
 	return nil
-}
-
-// Version is the program's version, as it was built: a release's number, else the commit.
-func Version() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return "unknown"
-	}
-	if v := info.Main.Version; v != "" && v != "(devel)" {
-		return v
-	}
-	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" {
-			return s.Value[:min(len(s.Value), 12)]
-		}
-	}
-	return "devel"
 }

@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/lifecycle"
+	"github.com/dunlindb/dunlin/internal/replica"
 )
 
 // settings are those of n nodes on this machine that found a cluster together.
@@ -155,7 +155,7 @@ func TestRestoredDirectoryServesNothing(t *testing.T) {
 	}
 	cfg[2].Data = backup
 	restored := start(t, cfg[2])
-	deadline := time.Now().Add(verifyLimit + 3*time.Second)
+	deadline := time.Now().Add(lifecycle.VerifyLimit + 3*time.Second)
 	for time.Now().Before(deadline) {
 		if status, b := do(t, "PUT", "http://"+restored.Addr().String()+"/kv/b/k?w=1", []byte("lost")); status != 503 {
 			t.Fatalf("a restored directory answered %d %s", status, b)

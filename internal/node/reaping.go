@@ -4,19 +4,20 @@ import (
 	"context"
 
 	"github.com/dunlindb/dunlin/internal/cluster"
+	"github.com/dunlindb/dunlin/internal/lifecycle"
 	"github.com/dunlindb/dunlin/ring"
 )
 
 // reaperView is the cluster as the reaper sees it.
 type reaperView struct {
 	*cluster.Cluster
-	verified *verification
+	gate *lifecycle.Gate
 }
 
 // Ring implements reaper.View: nil while members change, since those of one layout are then not all that hold copies. It is nil as well while this
 // directory may be an older copy: if this node had keys removed, it would enter later reap rounds with its old objects.
 func (v reaperView) Ring() *ring.Ring {
-	if v.verified.mayBeOlder() != nil {
+	if v.gate.Current() != nil {
 		return nil
 	}
 	if e := v.Epochs(); e != nil && !e.Changing() && v.Heard() == e.Newest().Epoch() {

@@ -215,10 +215,10 @@ func TestACopyThatIsRefusedCountsInNoRead(t *testing.T) {
 	if status, b := do(t, "GET", url, nil); status != 503 {
 		t.Errorf("%d %s", status, b)
 	}
-	if err := nodes[2].catchUp(t.Context(), 7, 1); err == nil {
+	if err := nodes[2].life.CatchUp(t.Context(), 7, 1); err == nil {
 		t.Error("it has entered a later round")
 	}
-	if (reaperView{nodes[2].cluster, &nodes[2].verified}).Ring() != nil {
+	if (reaperView{nodes[2].cluster, nodes[2].gate}).Ring() != nil {
 		t.Error("it has keys removed for good, and enters later rounds for that")
 	}
 }

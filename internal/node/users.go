@@ -1,10 +1,7 @@
 package node
 
 import (
-	"context"
 	"errors"
-	"sync"
-	"time"
 
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/transport"
@@ -18,28 +15,6 @@ func (n *Node) secrets() (out []string) {
 		}
 	}
 	return out
-}
-
-// learnLimit is how long a live peer that does not answer may hold up a node that starts.
-const learnLimit = 2 * time.Second
-
-// learn takes in which properties and users were changed while this node was down, from all live peers that answer. A node does so
-// before it serves: a token may have been revoked.
-func (n *Node) learn(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, learnLimit)
-	defer cancel()
-	var both sync.WaitGroup
-	for _, ask := range []func(context.Context) int{n.buckets.Sync, n.access.Sync} {
-		both.Go(func() {
-			for ask(ctx) < len(n.livePeers()) && ctx.Err() == nil { // one that has just started may refuse for a moment
-				select {
-				case <-time.After(verifyPause):
-				case <-ctx.Done():
-				}
-			}
-		})
-	}
-	both.Wait()
 }
 
 // isOlder reports whether a peer refused a call because its program does not know the endpoint.

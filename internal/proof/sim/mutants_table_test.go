@@ -30,7 +30,7 @@ var further = map[string][]piece{
 		"hinted/moved.go", "!b.e.Changing() && !stuck ||", "!b.e.Changing() && (!stuck || PLANTED) ||",
 	}},
 	"drop-too-early": {{
-		"internal/node/sweep.go", "return e.Holds(p, n.self()) })", "return e.Holds(p, n.self()) && (!PLANTED || e.Newest().IsPrimary(p, n.self())) })",
+		"internal/lifecycle/sweep.go", "return e.Holds(p, m.deps.Self) })", "return e.Holds(p, m.deps.Self) && (!PLANTED || e.Newest().IsPrimary(p, m.deps.Self)) })",
 	}},
 }
 
@@ -131,7 +131,7 @@ var mutants = []mutant{
 		"coordinator/epochs.go", "	case !m.heal && m.epoch < e.Settled():", "	case !m.heal && m.epoch < e.Settled() && !PLANTED:",
 	}, {
 		"sync-too-early", "a node says that it holds everything that is its own before it does",
-		"internal/node/epochs.go", "	case len(ps) > 0:", "	case len(ps) > 0 && !PLANTED:",
+		"internal/lifecycle/prepare.go", "	case len(ps) > 0:", "	case len(ps) > 0 && !PLANTED:",
 	}, {
 		"fill-from-one", "a new owner takes a partition from one old owner only",
 		"antientropy/marks.go", "	if !e.Holds(p, s.deps.Self) || !s.marks.complete(p, s.others(e, p), since) && mark != 0 {\n		return\n	}\n	switch {\n	case !s.wants(e, p, mark):\n	case e.FullySettled() && s.fills.complete(e, p, s.sources(e, p), since) && !s.healing(e)[p]:",
@@ -147,7 +147,7 @@ var mutants = []mutant{
 		"ring/epochs.go", "func (e *Epochs) Reading() *Ring { return e.rings[e.reading] }", "func (e *Epochs) Reading() *Ring {\n	if PLANTED {\n		return e.Newest()\n	}\n	return e.rings[e.reading]\n}",
 	}, {
 		"drop-too-early", "a node drops what it no longer owns while the older epoch lives",
-		"internal/node/sweep.go", "if e == nil || e.Changing() || n.cluster", "if e == nil || e.Changing() && !PLANTED || n.cluster",
+		"internal/lifecycle/sweep.go", "if e == nil || e.Changing() || m.deps.Cluster", "if e == nil || e.Changing() && !PLANTED || m.deps.Cluster",
 	}, {
 		"cancel-forgets", "a change that is cancelled does not go back to the table of before",
 		"ring/change.go", "	next.Primaries = slices.Clone(to.Primaries)\n	next.Buckets", "	next.Primaries = slices.Clone(to.Primaries)\n	if PLANTED {\n		var c Change\n		for _, m := range l.Members {\n			if _, ok := to.Member(m.ID); !ok {\n				c.Leave = append(c.Leave, m.ID)\n			}\n		}\n		if other, err := l.Next(c); err == nil && len(other.Members) == len(next.Members) {\n			next.Primaries = other.Primaries\n		}\n	}\n	next.Buckets",
@@ -156,6 +156,6 @@ var mutants = []mutant{
 		"internal/cluster/change.go", "	case len(s.layouts) > 1 && !removal && !cancel:", "	case len(s.layouts) > 1 && (!removal || PLANTED) && !cancel:",
 	}, {
 		"rounds-of-gained", "a new member takes the reap rounds of what it gains only, and nobody catches up in quiet times",
-		"internal/node/epochs.go", "	} else if e.Changing() { // a new member", "	} else if e.Changing() && !PLANTED { // a new member",
+		"internal/lifecycle/prepare.go", "	} else if e.Changing() { // a new member", "	} else if e.Changing() && !PLANTED { // a new member",
 	},
 }

@@ -39,7 +39,7 @@ var tested = proofs{
 		"internal/cluster/frames.go", "	if !h.Journal || found >= known {", "	if !h.Journal || found >= known || PLANTED {",
 	}, "internal/node TestACopyOfARunningDirectoryStaysOut"}, {mutant{
 		"older-copy-read", "reads of others count on a directory before it is known whether it is the latest one",
-		"internal/node/adapt.go", "	if l.verified.err() != nil {", "	if l.verified.err() != nil && !PLANTED {",
+		"internal/node/adapt.go", "	if l.gate.Ready() != nil {", "	if l.gate.Ready() != nil && !PLANTED {",
 	}, "internal/node TestNoReadCountsOnADirectoryThatMayBeAnOlderCopy"}, {mutant{
 		"fill-by-base", "a member that gains a partition looks only at its own oldest epoch for whether it has to be filled",
 		"antientropy/fill.go", "func(r *ring.Ring) bool { return !r.IsPrimary(p, s.deps.Self) })", "func(r *ring.Ring) bool { return !r.IsPrimary(p, s.deps.Self) && (!PLANTED || r == e.Base()) })",
@@ -207,10 +207,10 @@ var tested = proofs{
 		"internal/storage/dir.go", "m.RoundsLost || lost", "m.RoundsLost && !PLANTED || lost",
 	}, "internal/node TestDamageTakesBackNoReapRound"}, {mutant{
 		"middle-epoch-kept", "a member that had left keeps its old copy of what it owns only in a middle epoch",
-		"internal/node/epochs.go", "	if err := drop(ctx, entered); err != nil {", "	dropped := entered\n	if PLANTED {\n		dropped = gained\n	}\n	if err := drop(ctx, dropped); err != nil {",
+		"internal/lifecycle/prepare.go", "	if err := drop(ctx, entered); err != nil {", "	dropped := entered\n	if PLANTED {\n		dropped = gained\n	}\n	if err := drop(ctx, dropped); err != nil {",
 	}, "internal/node TestALeaverThatIsTakenBackAndCancelledBringsNothingBack"}, {mutant{
 		"joiner-keeps-hints", "a member that had left keeps a hint that damage of its journal has brought back",
-		"internal/node/epochs.go", "	if joins { // it may", "	if joins && !PLANTED { // it may",
+		"internal/lifecycle/prepare.go", "	if joins { // it may", "	if joins && !PLANTED { // it may",
 	}, "internal/node TestALeaverThatIsTakenBackBringsNoHintBack"}, {mutant{
 		"unheard-removal", "an epoch ends without the word of a removed member, although a primary has not heard of the removal",
 		"internal/cluster/advance.go", "stays && s.settled == s.newest().Epoch {", "stays && (PLANTED || s.settled == s.newest().Epoch) {",

@@ -1,4 +1,4 @@
-package node
+package lifecycle
 
 import (
 	"context"
@@ -12,21 +12,21 @@ import (
 )
 
 const (
-	// roundsTimeout is how long others may take in all to tell their reap rounds.
+	// roundsTimeout bounds the time to gather reap rounds.
 	roundsTimeout = 2 * time.Second
-	// roundsLate is how long one may take until another one is asked, too. Writes by the new epoch wait meanwhile, and who is
-	// asked may have been cut off a moment ago.
+	// roundsLate is how long a source may take before the next one is asked, too. Writes of the new epoch wait meanwhile, and
+	// the source may have been cut off a moment ago.
 	roundsLate = 200 * time.Millisecond
 )
 
-// roundsOf asks one old owner of each partition for its reap round, or another member, since all enter each round. A
-// partition of which nobody is left has none.
-func (n *Node) roundsOf(ctx context.Context, e *ring.Epochs, ps []int) (map[int]uint64, error) {
+// roundsOf returns the reap round of each partition. It asks an old owner first, then other members, since all members enter
+// each round. A partition without any source is in round 0.
+func (m *Manager) roundsOf(ctx context.Context, e *ring.Epochs, ps []int) (map[int]uint64, error) {
 	rounds := make(map[int]uint64, len(ps))
 	sources := make(map[int][]ring.NodeID, len(ps))
 	for _, p := range ps {
 		for _, id := range e.Base().Walk(p) {
-			if id != n.self() && !e.Removed(id) {
+			if id != m.deps.Self && !e.Removed(id) {
 				sources[p] = append(sources[p], id)
 			}
 		}
@@ -35,43 +35,45 @@ func (n *Node) roundsOf(ctx context.Context, e *ring.Epochs, ps []int) (map[int]
 			delete(sources, p)
 		}
 	}
-	told, err := gather(ctx, sources, func(ctx context.Context, id ring.NodeID, some []int) (map[int]uint64, error) {
-		// By their slices of the hash space, of which rounds are: the other node may not number partitions like this one yet.
+	gathered, err := gather(ctx, sources, func(ctx context.Context, id ring.NodeID, some []int) (map[int]uint64, error) {
+		// Rounds belong to slices of the hash space. Ask by slice: the peer may still number partitions differently.
 		of := map[int]bool{}
 		for _, p := range some {
 			of[p%e.Q()] = true
 		}
-		got, err := n.reaper.Rounds(ctx, id, e.Newest().Epoch(), slices.Sorted(maps.Keys(of)))
+		got, err := m.deps.Reaper.Rounds(ctx, id, e.Newest().Epoch(), slices.Sorted(maps.Keys(of)))
 		out := make(map[int]uint64, len(some))
 		for _, p := range some {
 			out[p] = got[p%e.Q()]
 		}
 		return out, err
 	})
-	maps.Copy(rounds, told)
+	maps.Copy(rounds, gathered)
 	return rounds, err
 }
 
-// roundsOfLeaver returns the reap rounds that this node may enter with what it holds while it leaves. It may have missed the end of
-// its leave: then the others remove keys for good without it, and its copy would bring them back. They need the statement of every
-// member that stays, and a member states nothing while the epoch with this node lives for it. So the round of such a member is safe.
-func (n *Node) roundsOfLeaver(ctx context.Context, e *ring.Epochs, ps []int) (map[int]uint64, error) {
-	last := e.Base().Epoch() // with this node
+// roundsOfLeaver returns the reap rounds that a leaving node may enter with the data that it holds.
+//
+// The node may have missed the end of its leave. The others then reap keys without it, and its copy would bring those back.
+// Reaping needs a statement from every member that stays, and a member makes none while an epoch with this node is live
+// there. So the round of such a member is safe.
+func (m *Manager) roundsOfLeaver(ctx context.Context, e *ring.Epochs, ps []int) (map[int]uint64, error) {
+	last := e.Base().Epoch() // the newest epoch with this node
 	for _, r := range e.Rings() {
-		if isMember(r, n.self()) {
+		if isMember(r, m.deps.Self) {
 			last = r.Epoch()
 		}
 	}
 	rounds := make(map[int]uint64, len(ps))
-	for _, m := range e.Newest().Members() {
-		if !n.cluster.Alive(m.ID) {
+	for _, member := range e.Newest().Members() {
+		if !m.deps.Cluster.Alive(member.ID) {
 			continue
 		}
-		got, err := n.reaper.Rounds(ctx, m.ID, e.Newest().Epoch(), ps)
+		got, err := m.deps.Reaper.Rounds(ctx, member.ID, e.Newest().Epoch(), ps)
 		if err != nil {
-			continue // another one may tell
+			continue // another member may answer
 		}
-		if err := n.cluster.StillLives(ctx, last, m.ID); err != nil { // asked after the rounds
+		if err := m.deps.Cluster.StillLives(ctx, last, member.ID); err != nil { // must be asked after the rounds
 			return nil, fmt.Errorf("this node leaves, and may have left: %w", err)
 		}
 		for p, round := range got {
@@ -84,23 +86,24 @@ func (n *Node) roundsOfLeaver(ctx context.Context, e *ring.Epochs, ps []int) (ma
 	return rounds, nil
 }
 
-// told is what a node has answered.
-type told struct {
+// roundsAnswer is the answer of one source.
+type roundsAnswer struct {
 	id     ring.NodeID
 	rounds map[int]uint64
 	err    error
 }
 
-// gather asks one source of each partition, the next one where that fails or is late, and takes the first answer of each.
+// gather asks one source of each partition, and the next source if that one fails or is late. The first answer for a
+// partition counts.
 func gather(ctx context.Context, sources map[int][]ring.NodeID, ask func(context.Context, ring.NodeID, []int) (map[int]uint64, error)) (map[int]uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, roundsTimeout)
 	defer cancel()
 	g := gathering{rounds: make(map[int]uint64, len(sources)), asked: map[int][]ring.NodeID{}, late: map[ring.NodeID]bool{}, failed: map[ring.NodeID]error{}}
-	answers := make(chan told)
-	under := 0 // answers that come
+	answers := make(chan roundsAnswer)
+	pending := 0 // calls that have not returned
 	defer func() {
 		cancel()
-		for ; under > 0; under-- {
+		for ; pending > 0; pending-- {
 			<-answers
 		}
 	}()
@@ -115,39 +118,38 @@ func gather(ctx context.Context, sources map[int][]ring.NodeID, ask func(context
 			}
 		}
 		for id, some := range to {
-			under++
+			pending++
 			go func() {
 				got, err := ask(ctx, id, some)
-				answers <- told{id, got, err}
+				answers <- roundsAnswer{id, got, err}
 			}()
 		}
 		if len(to) > 0 {
 			late.Reset(roundsLate)
 		}
-		if under == 0 {
+		if pending == 0 {
 			return nil, fmt.Errorf("nobody tells the reap rounds of %d partitions: %w", len(sources)-len(g.rounds), errors.Join(slices.Collect(maps.Values(g.failed))...))
 		}
 		select {
 		case a := <-answers:
-			under--
-			g.take(a)
+			pending--
+			g.record(a)
 		case <-late.C:
-			g.lose()
+			g.markLate()
 		}
 	}
 	return g.rounds, nil
 }
 
-// gathering is what is known while rounds are gathered.
+// gathering is the state of one call of gather.
 type gathering struct {
 	rounds map[int]uint64
-	asked  map[int][]ring.NodeID // for a partition, the latest last
+	asked  map[int][]ring.NodeID // by partition, in the order of the calls
 	late   map[ring.NodeID]bool
 	failed map[ring.NodeID]error
 }
 
-// next is who is to be asked for the round of a partition now: one that may answer soon, or else one that is late and was not
-// asked for this one.
+// next returns the source to ask for partition p now. It prefers a source that has neither failed nor been late.
 func (g *gathering) next(p int, ids []ring.NodeID) (ring.NodeID, bool) {
 	_, known := g.rounds[p]
 	if asked := g.asked[p]; known || len(asked) > 0 && g.prompt(asked[len(asked)-1]) {
@@ -165,7 +167,7 @@ func (g *gathering) next(p int, ids []ring.NodeID) (ring.NodeID, bool) {
 
 func (g *gathering) prompt(id ring.NodeID) bool { return !g.late[id] && g.failed[id] == nil }
 
-func (g *gathering) take(a told) {
+func (g *gathering) record(a roundsAnswer) {
 	if a.err != nil {
 		g.failed[a.id] = fmt.Errorf("%s: %w", a.id, a.err)
 		return
@@ -177,8 +179,8 @@ func (g *gathering) take(a told) {
 	}
 }
 
-// lose gives up waiting for those who have not answered, without forgetting that they were asked.
-func (g *gathering) lose() {
+// markLate marks the sources that have not answered yet. Their answers still count.
+func (g *gathering) markLate() {
 	for p, ids := range g.asked {
 		if _, known := g.rounds[p]; !known {
 			g.late[ids[len(ids)-1]] = true

@@ -1,0 +1,112 @@
+package lifecycle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/dunlindb/dunlin/internal/cluster"
+	"github.com/dunlindb/dunlin/ring"
+)
+
+const (
+	leavePause  = 200 * time.Millisecond // between checks of the progress
+	decideLimit = 5 * time.Second        // for one proposal
+)
+
+// Leave proposes the layout without this node, and waits at most timeout until the node has handed over what it holds. Nil
+// means that the cluster needs nothing from this disk.
+func (m *Manager) Leave(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	logged := ""
+	var last error
+	for {
+		e := m.deps.Cluster.Epochs()
+		if m.deps.Cluster.Gone() || e == nil && m.deps.Cluster.Heard() == 0 && !m.deps.Cluster.Withdraw(ctx) {
+			return nil // it has left, or has not joined yet
+		}
+		if err := m.deps.Cluster.Ready(); e != nil && err != nil { // the others refuse this process
+			return fmt.Errorf("--leave-on-stop: this node stays a member: %w", err)
+		}
+		var text string
+		switch {
+		case e == nil:
+			text = "becoming a member first"
+		case isMember(e.Newest(), m.deps.Self):
+			if err := mustStay(e.Newest().Layout()); err != nil {
+				return fmt.Errorf("--leave-on-stop: this node stays a member: %w", err)
+			}
+			if logged == "" {
+				logged = "a decision"
+				m.deps.Log.Info("leaving the cluster; a second signal ends at once", "op", "leave", "timeout", timeout)
+			}
+			attempt, cancel := context.WithTimeout(ctx, decideLimit)
+			_, err := m.deps.Cluster.Change(attempt, "leave "+m.deps.Self.String(), func(newest ring.Layout, _ []ring.Layout) (ring.Layout, error) {
+				if err := mustStay(newest); err != nil { // others may have left while this one waited for its turn
+					return ring.Layout{}, err
+				}
+				return newest.Next(ring.Change{Leave: []ring.NodeID{m.deps.Self}})
+			})
+			cancel()
+			if last = err; err == nil || conflicts(err) {
+				continue
+			}
+			text = "not decided yet: " + err.Error()
+		default:
+			last = nil
+			text = m.leavingWaits()
+		}
+		if text != logged {
+			m.deps.Log.Info("leaving the cluster", "op", "leave", "waiting", text)
+			logged = text
+		}
+		select {
+		case <-time.After(leavePause):
+		case <-ctx.Done():
+			return notLeft(timeout, text, last)
+		}
+	}
+}
+
+// conflicts reports whether another change won the epoch. The caller can propose again at once.
+func conflicts(err error) bool {
+	_, is := errors.AsType[*cluster.ConflictError](err)
+	return is
+}
+
+// mustStay returns an error if a leave would cost keys a replica, in any bucket. Only an operator may decide that.
+func mustStay(l ring.Layout) error {
+	members := len(l.Members)
+	if members <= l.N {
+		return fmt.Errorf("the cluster has %d members, and N=%d replicas of each key need as many; stop it for a while, or let it go with dunlin leave", members, l.N)
+	}
+	for _, b := range l.Buckets {
+		if members <= b.N {
+			return fmt.Errorf("the cluster has %d members, and the n=%d replicas of bucket %s need as many; stop it for a while, or let it go with dunlin leave", members, b.N, b.Bucket)
+		}
+	}
+	return nil
+}
+
+// leavingWaits says what the leave waits for.
+func (m *Manager) leavingWaits() string {
+	waiting := m.deps.Cluster.Progress().Waiting
+	if err := m.deps.Cluster.Incomplete(); err != nil {
+		waiting = append(waiting, "this node: "+err.Error())
+	}
+	if len(waiting) == 0 {
+		return "the others to go on without it"
+	}
+	return strings.Join(waiting, "; ")
+}
+
+// notLeft is the error of a leave that ran out of time.
+func notLeft(timeout time.Duration, waiting string, last error) error {
+	if last != nil {
+		return fmt.Errorf("--leave-timeout (DUNLIN_LEAVE_TIMEOUT): this node is still a member after %s, because its leave could not be decided: %w; start it again with its data, or remove it", timeout, last)
+	}
+	return fmt.Errorf("--leave-timeout (DUNLIN_LEAVE_TIMEOUT): this node has not handed over after %s: %s; start it again with its data and it goes on, or remove it", timeout, waiting)
+}
