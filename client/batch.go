@@ -10,6 +10,8 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
+	"time"
 	"unicode/utf8"
 )
 
@@ -20,6 +22,9 @@ type Op struct {
 	Value       []byte // of a put
 	ContentType string // of a put
 	Context     string // of a put or delete: what it replaces
+
+	ContentEncoding string    // of a put, as Write.ContentEncoding
+	Expires         time.Time // of a put; zero: Write.TTL or the bucket's ttl applies
 
 	// IdempotencyKey names a put or delete, as Write.IdempotencyKey does.
 	// Empty: the client makes one.
@@ -35,6 +40,12 @@ type Result struct {
 	Siblings    []Sibling
 	Problem     *Problem // why it failed; nil below status 400
 	Degraded    bool     // as Object.Degraded
+
+	ContentEncoding string    // of Value, as Sibling.ContentEncoding
+	Expires         time.Time // of Value; zero: never
+	SiblingCount    int       // live siblings of the key, when more than one
+	Node            string    // the coordinator
+	Acks            string    // e.g. "2/3"
 }
 
 type opJSON struct {
@@ -45,6 +56,8 @@ type opJSON struct {
 	Value       *string `json:"value,omitempty"`
 	Encoding    string  `json:"encoding,omitempty"`
 	ContentType string  `json:"content_type,omitempty"`
+	Coding      string  `json:"content_encoding,omitempty"`
+	Expires     string  `json:"expires,omitempty"`
 	Context     string  `json:"context,omitempty"`
 	Idempotency string  `json:"idempotency_key,omitempty"`
 }
@@ -136,7 +149,10 @@ func encodeOps(ops []Op) (body []byte, reads, writes bool, err error) {
 		} else {
 			writes = true
 		}
-		line := opJSON{Op: op.Op, Bucket: op.Bucket, ContentType: op.ContentType, Context: op.Context}
+		line := opJSON{Op: op.Op, Bucket: op.Bucket, ContentType: op.ContentType, Coding: op.ContentEncoding, Context: op.Context}
+		if !op.Expires.IsZero() {
+			line.Expires = op.Expires.UTC().Format(time.RFC3339Nano)
+		}
 		if line.Key, line.KeyEncoding = textOf([]byte(op.Key)); line.KeyEncoding == "utf-8" {
 			line.KeyEncoding = ""
 		}
@@ -154,9 +170,11 @@ func encodeOps(ops []Op) (body []byte, reads, writes bool, err error) {
 	return buf.Bytes(), reads, writes, nil
 }
 
-// textOf is bytes as JSON can hold them.
+// textOf returns bytes in a form that JSON can hold. JSON needs six bytes for a control character, and a node takes lines
+// of twice its largest value, so text with control characters is sent as base64.
 func textOf(b []byte) (text, encoding string) {
-	if utf8.Valid(b) {
+	control := func(c byte) bool { return c < ' ' && c != '\n' && c != '\r' && c != '\t' }
+	if utf8.Valid(b) && !slices.ContainsFunc(b, control) {
 		return string(b), "utf-8"
 	}
 	return base64.StdEncoding.EncodeToString(b), "base64"
@@ -196,11 +214,23 @@ func decodeResult(raw json.RawMessage) (Result, error) {
 		Siblings    []siblingJSON `json:"siblings"`
 		Problem     *Problem      `json:"problem"`
 		Degraded    bool          `json:"degraded"`
+
+		ContentEncoding string `json:"content_encoding"`
+		Expires         string `json:"expires"`
+		SiblingCount    int    `json:"sibling_count"`
+		Node            string `json:"node"`
+		Acks            string `json:"acks"`
 	}
 	if err := json.Unmarshal(raw, &doc); err != nil {
 		return Result{}, err
 	}
-	r := Result{Status: doc.Status, Context: doc.Context, ContentType: doc.ContentType, Problem: doc.Problem, Degraded: doc.Degraded}
+	r := Result{
+		Status: doc.Status, Context: doc.Context, ContentType: doc.ContentType, Problem: doc.Problem, Degraded: doc.Degraded,
+		ContentEncoding: doc.ContentEncoding, SiblingCount: doc.SiblingCount, Node: doc.Node, Acks: doc.Acks,
+	}
+	if doc.Expires != "" {
+		r.Expires = anyTime(doc.Expires)
+	}
 	var err error
 	if r.Value, err = decode(doc.Value, doc.Encoding); err != nil {
 		return Result{}, err

@@ -34,6 +34,7 @@ type Write struct {
 	Strict      bool          // no fallback may stand in (sloppy=false)
 	Timeout     time.Duration // the node's time limit; 0: its default
 	TTL         time.Duration // the value expires after this; 0: the bucket's rule
+	NoTTL       bool          // without a TTL, the value never expires, even if the bucket has a ttl
 	Trace       bool          // ask for the time line, Written.Trace
 	ReturnBody  bool          // ask for the object after the write, Written.Object
 	Replace     bool          // of Put: replace what the node sees, without a Context
@@ -98,6 +99,8 @@ func (o Write) query() url.Values {
 	set(q, "pw", o.PW)
 	if o.TTL > 0 {
 		set(q, "ttl", o.TTL.String())
+	} else if o.NoTTL {
+		set(q, "ttl", "none")
 	}
 	if o.Replace {
 		set(q, "replace", "true")

@@ -31,6 +31,8 @@ var floors = map[string]int{
 	"ring":                      1,
 	"vclock":                    1,
 	"internal/admission":        1,
+	"internal/bulk":             1, // knows the cluster through client only
+	"internal/dev":              1,
 	"internal/paxos":            1,
 	"internal/staleness":        2, // pure: predicts
 	"internal/session":          2, // pure: what a client has seen

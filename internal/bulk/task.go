@@ -1,0 +1,193 @@
+package bulk
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/dunlindb/dunlin/client"
+)
+
+// task is a record on its way through a Writer. Each of its values takes one step: a read, if needed, and a write.
+type task struct {
+	Record
+	hash   uint64 // of the key
+	weight int64  // its share of heldBytes
+	step   int    // index of the value that is next
+	result Result
+
+	read    bool             // the key was read in this step
+	held    []client.Sibling // live values that the read found
+	context string           // of the read
+}
+
+func newTask(r Record, hash uint64) *task {
+	size := 0
+	for _, v := range r.Values {
+		size += lineBytes(client.Op{Bucket: r.Bucket, Key: r.Key, Value: v.Bytes, ContentType: v.ContentType})
+	}
+	if r.ID == "" {
+		r.ID = client.NewIdempotencyKey()
+	}
+	size = max(size, lineBytes(client.Op{Bucket: r.Bucket, Key: r.Key}))
+	return &task{Record: r, hash: hash, weight: int64(min(size, heldBytes))}
+}
+
+func (t *task) finished() bool {
+	if t.Delete {
+		return t.step > 0
+	}
+	return t.step >= len(t.Values) || t.result.Outcome == Refused
+}
+
+// writeBatch takes the records through their steps and reports their results.
+func (w *Writer) writeBatch(batch []*task) error {
+	for {
+		var open []*task
+		for _, t := range batch {
+			if !t.finished() {
+				open = append(open, t)
+			} else if t.Done != nil {
+				if err := t.Done(t.result); err != nil {
+					return err
+				}
+			}
+		}
+		if batch = open; len(batch) == 0 {
+			return nil
+		}
+		if err := w.readStep(batch); err != nil {
+			return err
+		}
+		if err := w.writeStep(batch); err != nil {
+			return err
+		}
+	}
+}
+
+// readStep reads the keys whose next write depends on what they hold.
+func (w *Writer) readStep(batch []*task) error {
+	var tasks []*task
+	var ops []client.Op
+	for _, t := range batch {
+		t.held, t.context = nil, ""
+		if t.read = w.needsRead(t); t.read {
+			tasks, ops = append(tasks, t), append(ops, client.Op{Op: "get", Bucket: t.Bucket, Key: t.Key})
+		}
+	}
+	results, err := w.send(ops)
+	for i, r := range results {
+		t := tasks[i]
+		t.context = r.Context
+		switch {
+		case r.Status == http.StatusOK:
+			t.held = []client.Sibling{{Value: r.Value, ContentType: r.ContentType, ContentEncoding: r.ContentEncoding}}
+		case r.Status == http.StatusMultipleChoices:
+			t.held = slices.DeleteFunc(r.Siblings, func(s client.Sibling) bool { return s.Deleted })
+		case r.Status != http.StatusNotFound:
+			t.result.Outcome, t.result.Err = Refused, r.Problem
+		}
+	}
+	return err
+}
+
+func (w *Writer) needsRead(t *task) bool {
+	if t.Delete || w.opt.Existing == Add || w.opt.Existing == Replace && t.result.Outcome == Stored {
+		return false
+	}
+	return w.mustRead.Load() || w.written.add(t.hash)
+}
+
+// writeStep writes the next value of each record, or passes over it.
+func (w *Writer) writeStep(batch []*task) error {
+	var tasks []*task
+	var ops []client.Op
+	for _, t := range batch {
+		if op, needed := t.nextWrite(w.opt.Existing); needed {
+			tasks, ops = append(tasks, t), append(ops, op)
+		}
+		t.step++
+	}
+	results, err := w.send(ops)
+	for i, r := range results {
+		t := tasks[i]
+		switch {
+		case r.Problem == nil:
+			t.result = Result{Outcome: Stored, Bytes: t.result.Bytes + int64(len(ops[i].Value)), Node: r.Node, Acks: r.Acks}
+			if r.SiblingCount > 1 && !t.read {
+				w.mustRead.Store(true)
+			}
+		case !expired(ops[i].Expires): // a node refuses a value that expired on the way
+			t.result.Outcome, t.result.Err = Refused, r.Problem
+		}
+	}
+	return err
+}
+
+// nextWrite returns the write of the present step, if one is needed.
+func (t *task) nextWrite(existing Existing) (op client.Op, needed bool) {
+	op = client.Op{Op: "delete", Bucket: t.Bucket, Key: t.Key, IdempotencyKey: t.idempotencyKey()}
+	if t.Delete {
+		return op, true
+	}
+	v := t.Values[t.step]
+	if t.result.Outcome == Refused || expired(v.Expires) {
+		return op, false
+	}
+	if existing == Keep && t.holdsOther() || existing != Replace && t.holdsNext() {
+		t.result.Outcome = max(t.result.Outcome, Unchanged)
+		return op, false
+	}
+	op.Op, op.Value, op.ContentType, op.ContentEncoding, op.Expires = "put", v.Bytes, v.ContentType, v.ContentEncoding, v.Expires
+	if existing == Replace {
+		op.Context = t.context
+	}
+	return op, true
+}
+
+func (t *task) idempotencyKey() string {
+	if t.step == 0 {
+		return digest([]byte(t.ID))
+	}
+	return digest([]byte(t.ID + "\x00" + strconv.Itoa(t.step)))
+}
+
+// holdsNext reports whether the key holds the next value. Equal values of one record count separately.
+func (t *task) holdsNext() bool {
+	v, copies := t.Values[t.step], 0
+	for _, s := range t.held {
+		if v.equals(s) {
+			copies++
+		}
+	}
+	for _, earlier := range t.Values[:t.step] {
+		if v.equals(client.Sibling{Value: earlier.Bytes, ContentType: earlier.ContentType, ContentEncoding: earlier.ContentEncoding}) {
+			copies--
+		}
+	}
+	return copies > 0
+}
+
+// holdsOther reports whether the key holds a value that the record lacks.
+func (t *task) holdsOther() bool {
+	return slices.ContainsFunc(t.held, func(s client.Sibling) bool {
+		return !slices.ContainsFunc(t.Values, func(v Value) bool { return v.equals(s) })
+	})
+}
+
+func (v Value) equals(s client.Sibling) bool {
+	return v.ContentType == s.ContentType && v.ContentEncoding == s.ContentEncoding && bytes.Equal(v.Bytes, s.Value)
+}
+
+// expired reports whether an expiry has come. A node takes none that is less than a millisecond away.
+func expired(at time.Time) bool { return !at.IsZero() && time.Until(at) < time.Millisecond }
+
+// digest is a short name for a text.
+func digest(text []byte) string {
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:16])
+}
