@@ -1,142 +1,16 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
-	"io"
-	"math/rand/v2"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
-	"time"
 )
-
-// patience is how long a test waits for what must come.
-const patience = 30 * time.Second
-
-// process is a dunlin command under test.
-type process struct {
-	*exec.Cmd
-	in   io.WriteCloser
-	done chan struct{}
-	mu   sync.Mutex
-	text bytes.Buffer // stdout and stderr
-}
-
-func (p *process) Write(b []byte) (int, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.text.Write(b)
-}
-
-func (p *process) output() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.text.String()
-}
-
-// launch starts dunlin; it is killed when the test ends.
-func launch(t *testing.T, env []string, args ...string) *process {
-	t.Helper()
-	p := &process{Cmd: exec.Command("dunlin", args...), done: make(chan struct{})}
-	p.Env = append(os.Environ(), env...)
-	p.Stdout, p.Stderr = p, p
-	var err error
-	if p.in, err = p.StdinPipe(); err != nil {
-		t.Fatal(err)
-	}
-	if err := p.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		_ = p.Wait()
-		close(p.done)
-	}()
-	t.Cleanup(func() {
-		_ = p.Process.Kill()
-		<-p.done
-	})
-	return p
-}
-
-// eventually waits until ok says so.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(patience)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("waited too long for %s", what)
-		}
-	}
-}
-
-// says waits for a text in the output.
-func (p *process) says(t *testing.T, text string) {
-	t.Helper()
-	eventually(t, fmt.Sprintf("%q", text), func() bool {
-		select {
-		case <-p.done:
-			if !strings.Contains(p.output(), text) {
-				t.Fatalf("ended without saying %q:\n%s", text, p.output())
-			}
-		default:
-		}
-		return strings.Contains(p.output(), text)
-	})
-}
-
-func (p *process) exits(t *testing.T, code int) {
-	t.Helper()
-	select {
-	case <-p.done:
-	case <-time.After(patience):
-		t.Fatalf("does not end:\n%s", p.output())
-	}
-	if got := p.ProcessState.ExitCode(); got != code {
-		t.Fatalf("exit code %d, want %d:\n%s", got, code, p.output())
-	}
-}
-
-func freeBase(t *testing.T) string {
-	t.Helper()
-	for range 100 {
-		base := 20000 + rand.IntN(1200)*10
-		free := true
-		for i := 1; i <= 4; i++ {
-			free = free && newDevNode(i, base, "").busyPort() == nil
-		}
-		if free {
-			return strconv.Itoa(base)
-		}
-	}
-	t.Fatal("no free ports")
-	return ""
-}
-
-func readFile(t *testing.T, path string) string {
-	t.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
-}
 
 // pidOf reads the pid of a node from dev's table.
 func pidOf(t *testing.T, p *process, name string) int {
@@ -253,32 +127,9 @@ func TestDevRefusesABusyPortAndHarmsNothing(t *testing.T) {
 	}
 }
 
-func TestDevRefusesDirectoriesThatAreNotItsOwn(t *testing.T) {
-	dir := t.TempDir()
-	mine := filepath.Join(dir, "precious")
-	if err := os.WriteFile(mine, nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
-	base := freeBase(t)
-	for where, want := range map[string]string{
-		dir:                      "was not made by dunlin dev",
-		filepath.Join(mine, "x"): "--dir:",
-	} {
-		p := launch(t, nil, "dev", "--dir", where, "--fresh", "--port-base", base)
-		p.exits(t, 1)
-		if out := p.output(); !strings.Contains(out, want) || strings.Count(out, "\n") != 1 {
-			t.Errorf("%s: it says: %s", where, out)
-		}
-	}
-	if entries, _ := os.ReadDir(dir); len(entries) != 1 {
-		t.Errorf("the directory now holds %v", entries)
-	}
-}
-
 func TestDevTellsWhyANodeDoesNotStartAndLeavesNone(t *testing.T) {
 	dir := t.TempDir()
-	d := &devDir{path: dir, mark: devMark{Format: 1, Nodes: 2}}
-	if err := d.found(false); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "dunlin-dev.json"), []byte(`{"format":1,"nodes":2}`), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.MkdirAll(filepath.Join(dir, "n2"), 0o755); err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/vbauerster/mpb/v8"
@@ -194,4 +195,12 @@ func report(s *streams, all []*repairing) error {
 		return errors.New("not everything could be repaired: " + strings.Join(failed, "; "))
 	}
 	return nil
+}
+
+// cause returns the system's error within err, if there is one.
+func cause(err error) error {
+	if e, ok := errors.AsType[syscall.Errno](err); ok {
+		return e
+	}
+	return err
 }

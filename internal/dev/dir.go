@@ -1,4 +1,4 @@
-package main
+package dev
 
 import (
 	"cmp"
@@ -13,36 +13,35 @@ import (
 )
 
 const (
-	devMarker = "dunlin-dev.json" // says that dev made the directory
-	devLock   = "dev.lock"        // held while a dev runs there; its pid, emptied at a clean end
+	markerFile = "dunlin-dev.json" // marks a directory that this package made
+	lockFile   = "dev.lock"        // locked during a run; holds its pid until a clean end
 )
 
-// devMark is the content of the marker file.
-type devMark struct {
+// marker is the content of the marker file.
+type marker struct {
 	Format   int `json:"format"`
 	Nodes    int `json:"nodes"`
-	Founders int `json:"founders,omitempty"` // the first of the nodes, which founded the cluster; 0: all
+	Founders int `json:"founders,omitempty"` // how many nodes founded the cluster; 0: all
 }
 
-// devDir is the directory of a dev cluster, locked against a second dev.
-type devDir struct {
+// directory is the directory of a dev cluster, locked against a second dev.
+type directory struct {
 	path    string
 	lock    *os.File
-	mark    devMark
-	unclean bool // the dev before was killed
+	mark    marker
+	unclean bool // the previous run was killed
 }
 
-// openDevDir locks dir for a cluster of so many nodes, or as many as it has if
-// nodes is 0, and makes it when it is missing. It touches nothing in a directory
-// that dev did not make, and deletes nothing yet.
-func openDevDir(dir string, nodes int, fresh bool) (*devDir, error) {
-	if err := checkDevDir(dir); err != nil {
+// openDir creates dir if needed and locks it. If nodes is 0, the cluster keeps its size. It refuses a directory that
+// this package did not make, and deletes nothing.
+func openDir(dir string, nodes int, fresh bool) (*directory, error) {
+	if err := checkDir(dir); err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, fmt.Errorf("--dir: %w; give a directory that can be written", err)
 	}
-	lock, err := os.OpenFile(filepath.Join(dir, devLock), os.O_CREATE|os.O_RDWR, 0o644)
+	lock, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
 		return nil, fmt.Errorf("--dir: %w; give a directory that can be written", err)
 	}
@@ -51,9 +50,9 @@ func openDevDir(dir string, nodes int, fresh bool) (*devDir, error) {
 	pid := strings.TrimSpace(string(text[:n]))
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		_ = lock.Close()
-		return nil, fmt.Errorf("--dir: a dunlin dev (pid %s) runs in %s; stop it, or give another --dir and --port-base", dash(pid), dir)
+		return nil, fmt.Errorf("--dir: a dunlin dev (pid %s) runs in %s; stop it, or give another --dir and --port-base", cmp.Or(pid, "-"), dir)
 	}
-	d := &devDir{path: dir, lock: lock, unclean: pid != ""}
+	d := &directory{path: dir, lock: lock, unclean: pid != ""}
 	if err := d.claim(nodes, fresh); err != nil {
 		_ = lock.Close()
 		return nil, err
@@ -61,8 +60,8 @@ func openDevDir(dir string, nodes int, fresh bool) (*devDir, error) {
 	return d, nil
 }
 
-// checkDevDir refuses a directory with foreign content.
-func checkDevDir(dir string) error {
+// checkDir refuses a directory with foreign content.
+func checkDir(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -72,10 +71,10 @@ func checkDevDir(dir string) error {
 	}
 	foreign := false
 	for _, e := range entries {
-		if e.Name() == devMarker {
+		if e.Name() == markerFile {
 			return nil
 		}
-		foreign = foreign || e.Name() != devLock
+		foreign = foreign || e.Name() != lockFile
 	}
 	if foreign {
 		return fmt.Errorf("--dir: %s is not empty and was not made by dunlin dev; give another directory", dir)
@@ -83,21 +82,20 @@ func checkDevDir(dir string) error {
 	return nil
 }
 
-// claim compares the directory with what is asked, under the lock, and writes
-// the pid.
-func (d *devDir) claim(nodes int, fresh bool) error {
-	first := cmp.Or(nodes, defaultDevNodes)
-	d.mark = devMark{Format: 1, Nodes: first, Founders: first}
-	text, err := os.ReadFile(filepath.Join(d.path, devMarker))
+// claim checks that the cluster in the directory can have so many nodes, and writes the pid. The caller holds the lock.
+func (d *directory) claim(nodes int, fresh bool) error {
+	first := cmp.Or(nodes, defaultNodes)
+	d.mark = marker{Format: 1, Nodes: first, Founders: first}
+	text, err := os.ReadFile(filepath.Join(d.path, markerFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return d.writePid()
 	}
-	var mark devMark
+	var mark marker
 	if err == nil {
 		err = json.Unmarshal(text, &mark)
 	}
 	if err != nil || mark.Format != 1 {
-		return fmt.Errorf("--dir: %s cannot be read as the mark of a dev cluster; give another directory", filepath.Join(d.path, devMarker))
+		return fmt.Errorf("--dir: %s cannot be read as the mark of a dev cluster; give another directory", filepath.Join(d.path, markerFile))
 	}
 	if fresh {
 		return d.writePid()
@@ -106,11 +104,11 @@ func (d *devDir) claim(nodes int, fresh bool) error {
 	if nodes < mark.Nodes {
 		return fmt.Errorf("--nodes: the cluster in %s has %d nodes, and none of them leaves by this; use --nodes %d or more, or --fresh to start over (deletes its data)", d.path, mark.Nodes, mark.Nodes)
 	}
-	d.mark = devMark{Format: 1, Nodes: nodes, Founders: cmp.Or(mark.Founders, mark.Nodes)}
+	d.mark = marker{Format: 1, Nodes: nodes, Founders: cmp.Or(mark.Founders, mark.Nodes)}
 	return d.writePid()
 }
 
-func (d *devDir) writePid() error {
+func (d *directory) writePid() error {
 	err := d.lock.Truncate(0)
 	if err == nil {
 		_, err = d.lock.WriteAt([]byte(strconv.Itoa(os.Getpid())+"\n"), 0)
@@ -121,8 +119,8 @@ func (d *devDir) writePid() error {
 	return nil
 }
 
-// found marks the directory as a cluster; with fresh it deletes the one before.
-func (d *devDir) found(fresh bool) error {
+// found marks the directory as a cluster; with fresh it first deletes the previous one.
+func (d *directory) found(fresh bool) error {
 	if fresh {
 		if err := d.wipe(); err != nil {
 			return err
@@ -130,7 +128,7 @@ func (d *devDir) found(fresh bool) error {
 	}
 	text, err := json.Marshal(d.mark)
 	if err == nil {
-		err = os.WriteFile(filepath.Join(d.path, devMarker), append(text, '\n'), 0o644)
+		err = os.WriteFile(filepath.Join(d.path, markerFile), append(text, '\n'), 0o644)
 	}
 	if err != nil {
 		return fmt.Errorf("--dir: %w", err)
@@ -138,23 +136,22 @@ func (d *devDir) found(fresh bool) error {
 	return nil
 }
 
-// wipe deletes the nodes' directories and logs; the marker last, so that a
-// wipe that was cut off can be repeated.
-func (d *devDir) wipe() error {
-	for i := 1; i <= maxDevNodes; i++ {
+// wipe deletes the nodes' directories and logs. It deletes the marker last, so that an interrupted wipe can be repeated.
+func (d *directory) wipe() error {
+	for i := 1; i <= maxNodes; i++ {
 		name := filepath.Join(d.path, "n"+strconv.Itoa(i))
 		if err := errors.Join(os.RemoveAll(name), os.RemoveAll(name+".log")); err != nil {
 			return fmt.Errorf("--fresh: %w", err)
 		}
 	}
-	if err := os.RemoveAll(filepath.Join(d.path, devMarker)); err != nil {
+	if err := os.RemoveAll(filepath.Join(d.path, markerFile)); err != nil {
 		return fmt.Errorf("--fresh: %w", err)
 	}
 	return nil
 }
 
-// close says that all nodes have stopped, and unlocks.
-func (d *devDir) close() {
+// close records a clean end and releases the lock.
+func (d *directory) close() {
 	_ = d.lock.Truncate(0)
 	_ = d.lock.Close()
 }

@@ -1,6 +1,7 @@
-package main
+package dev
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -8,32 +9,32 @@ import (
 	"path/filepath"
 	"strconv"
 	"syscall"
+	"time"
 
+	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/fleet"
 )
 
-// devNode is one node of a dev cluster. Only the goroutine of dev's Run starts
-// and stops it.
-type devNode struct{ fleet.Node }
+// node is one node of the cluster. Only the goroutine of Run starts and stops it.
+type node struct{ fleet.Node }
 
-func newDevNode(i, base int, dir string) *devNode {
+func newNode(i, base int, dir string) *node {
 	at := func(offset int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(base+offset+i)) }
 	name := "n" + strconv.Itoa(i)
-	return &devNode{fleet.Node{
+	return &node{fleet.Node{
 		Name: name, Data: filepath.Join(dir, name), Log: filepath.Join(dir, name+".log"),
 		HTTP: at(0), RPC: at(100), Gossip: at(200),
 	}}
 }
 
-// ending is the end of one process of a node, which may run again by the time
-// that it is told.
+// ending reports that a process of a node has ended. The node may have a new process by the time it is read.
 type ending struct {
-	node    *devNode
+	node    *node
 	process *fleet.Process
 }
 
-// busyPort is an error that names the first port of n that is in use.
-func (n *devNode) busyPort() error {
+// busyPort returns an error for the first port of n that is in use.
+func (n *node) busyPort() error {
 	for _, p := range []struct{ addr, what string }{{n.HTTP, "HTTP"}, {n.RPC, "RPC"}, {n.Gossip, "gossip"}} {
 		l, err := net.Listen("tcp", p.addr)
 		if err != nil {
@@ -48,7 +49,7 @@ func (n *devNode) busyPort() error {
 	return u.Close()
 }
 
-// cause is the system's own word for a network failure.
+// cause returns the system's error within err, if there is one.
 func cause(err error) error {
 	if e, ok := errors.AsType[syscall.Errno](err); ok {
 		return e
@@ -56,8 +57,8 @@ func cause(err error) error {
 	return err
 }
 
-// start runs this program again as a node. Its end is told to f.
-func (n *devNode) start(f *flock) error {
+// start runs this program again as a node. It sends the end of the process to f.ended.
+func (n *node) start(f *flock) error {
 	exe, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("finding this program: %w", err)
@@ -66,8 +67,8 @@ func (n *devNode) start(f *flock) error {
 	for _, s := range f.founders {
 		seeds = append(seeds, s.Name+"@"+s.Gossip)
 	}
-	n.Program, n.Args = exe, n.Serve("127.0.0.1", seeds, "--loopback-hosts", "--log-level", f.cmd.LogLevel)
-	n.Env = fleet.WithoutSettings(os.Environ()) // its flags alone
+	n.Program, n.Args = exe, n.Serve("127.0.0.1", seeds, "--loopback-hosts", "--log-level", f.opt.LogLevel)
+	n.Env = fleet.WithoutSettings(os.Environ()) // only the flags count
 	if err := n.Start(); err != nil {
 		return err
 	}
@@ -80,4 +81,27 @@ func (n *devNode) start(f *flock) error {
 		}
 	}()
 	return nil
+}
+
+// readyNow asks the node once whether it is ready.
+func (n *node) readyNow(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	c, err := client.New([]string{n.URL("")}, client.Options{UserAgent: "dunlin-dev"})
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return c.Ready(ctx)
+}
+
+// reason says briefly why a node is not ready.
+func reason(err error) string {
+	if p, ok := errors.AsType[*client.Problem](err); ok && p.Detail != "" {
+		return p.Detail
+	}
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
+		return "does not listen"
+	}
+	return err.Error()
 }
