@@ -52,7 +52,6 @@ func (a *api) batch(w http.ResponseWriter, r *http.Request, q query) *problem {
 	rc := http.NewResponseController(w)
 	_ = rc.EnableFullDuplex() // HTTP/1 only; others are
 	w.Header().Set("Content-Type", ndjson)
-	w.Header().Set("Cache-Control", "no-store")
 
 	// Each operation has the whole timeout, however long the batch waited.
 	ctx, cancel := context.WithCancel(context.WithValue(r.Context(), waitedKey{}, time.Duration(0)))

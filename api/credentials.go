@@ -132,7 +132,9 @@ func (a *api) identify(r *http.Request) (sender, *problem) {
 	if credential := credentialOf(r.Header); strings.HasPrefix(credential, access.Prefix) {
 		c, err := a.deps.Access.Identify(credential)
 		if err != nil {
-			return sender{Caller: c}, unauthenticated(err.Error())
+			p := unauthenticated(err.Error())
+			p.badToken = true
+			return sender{Caller: c}, p
 		}
 		return sender{Caller: c}, nil
 	}

@@ -64,12 +64,14 @@ const statusGone = 499
 func (a *api) outermost(next http.Handler) http.Handler {
 	// All answers share these values, which saves an allocation for each.
 	versioned, bare, nosniff, node := []string{"dunlin/" + a.deps.Version}, []string{"dunlin"}, []string{"nosniff"}, []string{a.deps.Name}
+	noStore := []string{"no-store"}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h, server := w.Header(), versioned
 		if a.required.Load() { // then /version needs credentials, too
 			server = bare
 		}
 		h[headerServer], h[headerSniff], h[headerNode] = server, nosniff, node
+		h["Cache-Control"] = noStore // a handler may allow more
 		if r.Body != nil && r.Body != http.NoBody {
 			// If no handler reads the body, net/http waits for its end, so the deadline is always set. Not every writer can.
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(a.opt.BodyTimeout))

@@ -30,6 +30,7 @@ type problem struct {
 	acks     string // of the read that the answer comes from, where there was one
 	siblings int    // live ones of the key, where known
 	gone     bool   // the client went away
+	badToken bool   // of a 401: the client sent a token
 }
 
 type replicaProblem struct {
@@ -93,7 +94,11 @@ func (p *problem) setHeader(h http.Header) {
 	case http.StatusServiceUnavailable:
 		h.Set("Retry-After", retryAfter)
 	case http.StatusUnauthorized:
-		h.Set("WWW-Authenticate", "Bearer") // not Basic: browsers would ask for a password, and remember it
+		challenge := `Bearer realm="dunlin"` // not Basic: browsers would ask for a password, and remember it
+		if p.badToken {
+			challenge += `, error="invalid_token"`
+		}
+		h.Set("WWW-Authenticate", challenge)
 	}
 	switch {
 	case p.Acked != nil && p.n > 0:

@@ -149,6 +149,9 @@ func TestEveryRouteWithEveryCredential(t *testing.T) {
 				default:
 					want = 403
 				}
+				if said := res.Header().Get("Cache-Control"); !strings.Contains(said, "no-store") && !strings.Contains(said, "no-cache") {
+					t.Errorf("%s with %c: a cache may keep the answer: %q", name, letter, said)
+				}
 				if want == 200 {
 					if res.Code == 401 || res.Code == 403 || res.Code >= 500 {
 						t.Errorf("required %v, %s with %c: %d %s", required, name, letter, res.Code, res.Body)
@@ -162,7 +165,8 @@ func TestEveryRouteWithEveryCredential(t *testing.T) {
 				if reason := map[rune]string{'x': "unknown", 'e': "expired", 'v': "revoked", '-': "needs credentials"}[letter]; !strings.Contains(p.Detail, reason) {
 					t.Errorf("%s with %c: %s", name, letter, p.Detail)
 				}
-				if challenge := res.Header().Get("WWW-Authenticate"); (challenge == "Bearer") != (want == 401) {
+				if challenge := res.Header().Get("WWW-Authenticate"); strings.HasPrefix(challenge, `Bearer realm="dunlin"`) != (want == 401) ||
+					strings.HasSuffix(challenge, `error="invalid_token"`) != strings.ContainsRune("xev", letter) {
 					t.Errorf("%s with %c: WWW-Authenticate %q", name, letter, challenge)
 				}
 				if w.changes() != before {
