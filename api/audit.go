@@ -48,11 +48,15 @@ func (a *api) audit(rt *route, c sender, r *http.Request, status int) {
 		return
 	}
 	request := r.URL.EscapedPath()
-	if strings.Contains(rt.path, "{key}") || len(request) > maxLogged || strings.Contains(r.URL.Path, access.Prefix) {
-		request = rt.path // readers of the log may have no right to the key; and some clients revoke a token by itself, not by its id
+	bucket, badBucket := bucketOf(r)
+	// Readers of the log may have no right to a key. An invalid bucket may be a bucket and a key that were escaped together.
+	mayHaveKey := strings.Contains(rt.path, "{key}") || strings.Contains(rt.path, "{bucket}") && badBucket != nil
+	hasToken := strings.Contains(r.URL.Path, access.Prefix) // some clients revoke a token by itself, not by its id
+	if mayHaveKey || hasToken || len(request) > maxLogged {
+		request = rt.path
 	}
 	what := []slog.Attr{slog.String("request", rt.method+" "+request)}
-	if bucket, p := bucketOf(r); p == nil {
+	if badBucket == nil && !strings.Contains(bucket, access.Prefix) {
 		what = append(what, slog.String("bucket", bucket))
 	}
 	a.record(c, r, status, what...)

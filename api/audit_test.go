@@ -199,3 +199,18 @@ func TestFewStrangersAreRemembered(t *testing.T) {
 		t.Error("a client is remembered for ever")
 	}
 }
+
+// Some clients escape bucket and key together, with the slash between them.
+func TestTheLogHasNoKeyThatWasEscapedWithItsBucket(t *testing.T) {
+	w := newWorld(t, Options{Required: true, Audit: AuditAll})
+	credentials := w.credentials()
+	logged := w.listen()
+	for _, path := range []string{"/kv/b%2Fprivate", "/kv/b%2Fprivate/x", "/buckets/b%2Fprivate", "/cluster/explain/b%2Fprivate/x"} {
+		for _, letter := range []rune{'O', '-'} {
+			w.with(credentials[letter], "GET", path, "")
+			if lines := fmt.Sprint(logged()); !strings.Contains(lines, "{bucket}") || strings.Contains(lines, "private") {
+				t.Errorf("GET %s by %c: %s", path, letter, lines)
+			}
+		}
+	}
+}
