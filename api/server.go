@@ -16,6 +16,11 @@ const (
 	maxHeader = 96 << 10
 	// maxFrame is what an idle connection of HTTP/2 may keep in memory.
 	maxFrame = 16 << 10
+	// The requests of one HTTP/2 connection share its window, and a request that waits for its turn reads no body. So the windows of
+	// all streams must fit into that of the connection, which net/http wants below 4 MiB.
+	streamWindow = 64 << 10
+	maxStreams   = 62
+	connWindow   = (maxStreams + 1) * streamWindow
 )
 
 // Server answers clients over HTTP/1.1, and over TLS by HTTP/2 as well, with the bounds of its options on what a client may take:
@@ -33,8 +38,11 @@ func NewServer(opt Options, h http.Handler) *Server {
 		ReadHeaderTimeout: opt.HeaderTimeout,
 		IdleTimeout:       opt.IdleTimeout,
 		MaxHeaderBytes:    maxHeader,
-		HTTP2:             &http.HTTP2Config{MaxReadFrameSize: maxFrame},
-		ErrorLog:          log.New(serverLog{}, "", 0),
+		HTTP2: &http.HTTP2Config{
+			MaxReadFrameSize: maxFrame, MaxConcurrentStreams: maxStreams,
+			MaxReceiveBufferPerStream: streamWindow, MaxReceiveBufferPerConnection: connWindow,
+		},
+		ErrorLog: log.New(serverLog{}, "", 0),
 	}}
 	s.ConnState = s.limit.track
 	answerUnread(s.Server)

@@ -353,3 +353,29 @@ func TestSlowReadersOfHTTP2(t *testing.T) {
 		}
 	})
 }
+
+// The unread bodies of requests that wait for their turn leave room on the connection for the body of the admitted one.
+func TestWaitingBodiesOfHTTP2StarveNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, k := newWorld(t, Options{MaxInFlight: 1}), newKeys(t)
+		c := k.caller(2, securePipes(t, k, Options{}, w.handler).connect)
+		if _, err := c.get("/livez"); err != nil { // all requests share this connection
+			t.Fatal(err)
+		}
+		value := strings.Repeat("x", 200_000)
+		var puts sync.WaitGroup
+		for range maxStreams {
+			puts.Go(func() {
+				res, err := c.Post("https://localhost/kv/b", "text/plain", strings.NewReader(value))
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				if res.Body.Close(); res.StatusCode != http.StatusCreated {
+					t.Errorf("status %d", res.StatusCode)
+				}
+			})
+		}
+		puts.Wait()
+	})
+}
