@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -14,7 +15,11 @@ func wantsRange(r *http.Request) bool {
 
 // writeRange answers with the parts of a value that a request's Range names. The headers are set.
 func writeRange(w http.ResponseWriter, r *http.Request, value []byte) *problem {
-	only := &http.Request{Method: r.Method, Header: http.Header{"Range": r.Header["Range"]}}
+	only := &http.Request{Method: r.Method, Header: http.Header{}}
+	// Several parts make a multipart body, to which the value's Content-Encoding would not apply: send the whole value.
+	if ranges := r.Header.Get("Range"); !strings.Contains(ranges, ",") || w.Header().Get("Content-Encoding") == "" {
+		only.Header.Set("Range", withoutEmptySuffixes(ranges, len(value)))
+	}
 	if v, given := r.Header["If-Range"]; given {
 		only.Header["If-Range"] = v
 	}
@@ -24,9 +29,23 @@ func writeRange(w http.ResponseWriter, r *http.Request, value []byte) *problem {
 	if !part.refused {
 		return nil
 	}
+	w.Header().Set("Content-Range", "bytes */"+strconv.Itoa(len(value)))
 	w.Header().Del(headerContext) // the client has not seen the value
 	return newProblem(http.StatusRequestedRangeNotSatisfiable, "range",
 		"the value has no such part; Content-Range says how many bytes it has").about("Range")
+}
+
+// withoutEmptySuffixes replaces each range "-N" that selects no byte by a range that begins behind the value. http.ServeContent would
+// answer the former with a part that ends before it begins.
+func withoutEmptySuffixes(ranges string, size int) string {
+	specs := strings.Split(strings.TrimPrefix(ranges, "bytes="), ",")
+	for i, spec := range specs {
+		digits, isSuffix := strings.CutPrefix(strings.TrimSpace(spec), "-")
+		if n, err := strconv.ParseInt(strings.TrimSpace(digits), 10, 64); isSuffix && err == nil && (n == 0 || size == 0) {
+			specs[i] = strconv.Itoa(size) + "-"
+		}
+	}
+	return "bytes=" + strings.Join(specs, ",")
 }
 
 // partWriter keeps back what http.ServeContent answers where no part can be sent.
