@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"unicode/utf8"
 
 	"github.com/dunlindb/dunlin/coordinator"
 )
@@ -46,6 +45,10 @@ func traced(h handler) handler {
 		t := coordinator.NewTrace()
 		r = r.WithContext(context.WithValue(r.Context(), traceKey{}, t))
 		tw := &traceWriter{ResponseWriter: w, api: a, trace: t, json: wantsJSON(r) || accepts(r, objectType)}
+		if tw.json {
+			r.Header = r.Header.Clone()
+			r.Header.Del("Range") // the answer is a document, not the value
+		}
 		p := h(a, tw, r, q)
 		if p != nil {
 			return a.tracedProblem(w, t, p, tw.json)
@@ -101,35 +104,44 @@ func (t *traceWriter) Write(b []byte) (int, error) {
 // Unwrap lets http.ResponseController reach the connection.
 func (t *traceWriter) Unwrap() http.ResponseWriter { return t.ResponseWriter }
 
-// finish writes an answer that waits for its trace: a JSON object gets one more member, anything else becomes one.
+// finish writes an answer that waits for its trace. A document of Dunlin's gets one more member. A stored value goes into the member
+// "value" of a new document, even if it is JSON itself.
 func (t *traceWriter) finish() {
 	if !t.json || t.status == 0 {
 		return
 	}
+	h := t.Header()
 	doc := map[string]any{}
-	media := t.Header().Get("Content-Type")
-	isObject := (media == "application/json" || media == objectType) && json.Unmarshal(t.body.Bytes(), &doc) == nil
-	if !isObject && t.body.Len() > 0 {
-		doc = map[string]any{"content_type": media, "encoding": "utf-8", "value": t.body.String()}
-		if !utf8.Valid(t.body.Bytes()) {
-			doc["encoding"], doc["value"] = "base64", t.body.Bytes()
+	switch {
+	case h.Get(headerDot) != "": // only the answer with a single stored value has it
+		doc = t.storedValue()
+		h.Del("Content-Encoding")
+		h.Set("Content-Type", "application/json")
+	case t.body.Len() > 0:
+		var members map[string]json.RawMessage
+		must(json.Unmarshal(t.body.Bytes(), &members))
+		for name, value := range members {
+			doc[name] = value
 		}
-		if at := t.Header().Get(headerExpires); at != "" {
-			doc["expires"] = at
-		}
-		if coding := t.Header().Get("Content-Encoding"); coding != "" {
-			doc["content_encoding"] = coding
-			t.Header().Del("Content-Encoding") // the JSON has none
-		}
+	default:
+		h.Set("Content-Type", "application/json")
 	}
 	doc["trace"] = t.api.traceJSON(t.trace)
 	if t.status == http.StatusNoContent {
 		t.status = http.StatusOK
 	}
-	t.Header().Del("ETag") // of another representation
-	if !isObject {
-		media = "application/json"
-	}
-	t.Header().Set("Content-Type", media)
+	h.Del("ETag") // of another representation
 	send(t.ResponseWriter, t.status, jsonLine(doc))
+}
+
+// storedValue returns the members that show the value in the answer.
+func (t *traceWriter) storedValue() map[string]any {
+	doc := map[string]any{}
+	doc["value"], doc["encoding"] = text(t.body.Bytes())
+	for member, header := range map[string]string{"content_type": "Content-Type", "content_encoding": "Content-Encoding", "expires": headerExpires} {
+		if v := t.Header().Get(header); v != "" {
+			doc[member] = v
+		}
+	}
+	return doc
 }
