@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"path"
 	"strconv"
 	"strings"
 
@@ -149,9 +150,9 @@ func (b *Bucket) created(a *answer) (string, error) {
 	if err != nil {
 		return "", errors.New("client: the answer to a POST names no usable Location")
 	}
-	escaped, ok := strings.CutPrefix(u.EscapedPath(), "/kv/"+url.PathEscape(b.name)+"/")
+	dir, escaped := path.Split(u.EscapedPath()) // behind a proxy, the path may have a prefix
 	key, err := url.PathUnescape(escaped)
-	if !ok || err != nil || key == "" {
+	if !strings.HasSuffix(dir, "/kv/"+url.PathEscape(b.name)+"/") || err != nil || key == "" {
 		return "", errors.New("client: the answer to a POST names no key in its Location")
 	}
 	return key, nil

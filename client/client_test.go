@@ -369,7 +369,7 @@ func TestParametersOfReadAndWrite(t *testing.T) {
 
 func TestCreateNamesTheFreshKey(t *testing.T) {
 	c := scripted(t, Options{}, []string{"a"}, func(*http.Request) (*http.Response, error) {
-		return reply(201, "", "Location", "/kv/b/0190%2Fx"), nil
+		return reply(201, "", "Location", "/store/kv/b/0190%2Fx"), nil
 	})
 	w, err := c.Bucket("b").Create(t.Context(), []byte("v"), Write{IdempotencyKey: "i"})
 	if err != nil || w.Key != "0190/x" {
