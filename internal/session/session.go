@@ -22,9 +22,9 @@ const (
 	manyNames    = 16
 	tooManyNames = 32
 	// mostNames is how many are left at most. After tooManyNames, only writes that nothing but hints held have a name.
-	mostNames = 48
+	mostNames = 36
 	// mostSet is how many names one answer adds at most. With mostNames, it keeps the header of an answer within what proxies accept.
-	mostSet = 8
+	mostSet = 5
 )
 
 // Session is what a client has seen.
