@@ -2,11 +2,8 @@ package api
 
 import (
 	"bytes"
-	"context"
-	"crypto/sha256"
+	"cmp"
 	"encoding/base64"
-	"encoding/binary"
-	"encoding/hex"
 	"fmt"
 	"mime/multipart"
 	"net/http"
@@ -17,23 +14,16 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/dunlindb/dunlin/coordinator"
-	"github.com/dunlindb/dunlin/internal/session"
+	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// shown is a key as its client sees it, with what the headers of an answer say of it.
+// shown is a result that is to be sent to a client.
 type shown struct {
-	vclock.Answer
-	token string // "": there is nothing to have seen
-	etag  string // without quotes
-	acks  string
-	node  string
-	// degraded: fewer replicas were heard than were asked for, since the others are down.
-	degraded bool
-	session  *clientSession // nil: none
-	seen     session.Answer // what the session gets to know
+	kv.Result
+	node    string         // the name of the node that conducted the request
+	session *clientSession // nil: none
 }
 
 // headerDegraded is set on an answer that fewer than r replicas stand behind.
@@ -55,66 +45,10 @@ var acksTexts = func() (texts [ring.MaxN + 1][ring.MaxN + 1]string) {
 	return texts
 }()
 
-func (a *api) show(t target, o vclock.Object, acked, n int) shown {
-	s := a.showWithoutToken(t, o, acked, n)
-	if !s.Context.IsZero() {
-		s.token = t.tokenOf(s.Context)
-	}
-	return s
-}
-
-// showWithoutToken is show for who gives out the context of another.
-func (a *api) showWithoutToken(t target, o vclock.Object, acked, n int) shown {
-	s := shown{
-		Answer: o.Answer(a.deps.Now().UnixMilli(), t.props.LastWriteWins),
-		acks:   acks(acked, n),
-		node:   a.deps.Name,
-	}
-	s.etag = etagOf(s.Answer)
-	a.metrics.siblings.Observe(float64(len(s.Live)))
-	return s
-}
-
-// tokenOf renders a context of this key.
-func (t target) tokenOf(c vclock.Context) string {
-	return c.Token(vclock.Scope{Cluster: t.ring.Layout().ClusterID, Bucket: t.bucket, Key: t.key})
-}
-
-// etagOf names what an answer shows: a dot stands for one value, for ever.
-func etagOf(ans vclock.Answer) string {
-	b := make([]byte, 0, 128) // enough for two siblings
-	for _, group := range [][]vclock.Sibling{ans.Live, ans.Deleted} {
-		for _, s := range group {
-			b = append(b, s.Dot.Actor.Node[:]...)
-			b = binary.BigEndian.AppendUint64(b, s.Dot.Actor.Birth.Millis)
-			b = binary.BigEndian.AppendUint64(b, s.Dot.Actor.Birth.Rand)
-			b = binary.BigEndian.AppendUint64(b, s.Dot.Counter)
-		}
-		b = append(b, 0)
-	}
-	sum := sha256.Sum256(b)
-	return string(hex.AppendEncode(make([]byte, 0, 24), sum[:12]))
-}
-
-// read does a checked read, until ctx ends.
-func (a *api) read(ctx context.Context, t target, c reading) (shown, *problem) {
-	req := coordinator.GetRequest{
-		Bucket: t.bucket, Key: t.key, R: c.r.word, PR: c.pr, Sloppy: c.sloppy, LastWriteWins: t.props.LastWriteWins,
-		Trace: traceOf(ctx),
-	}
-	req.Seen, req.Hears = c.session.of(t)
-	res, err := a.deps.KV.Get(ctx, req)
-	if err != nil {
-		return shown{}, a.failure(err, false)
-	}
-	s := a.show(t, res.Object, res.Acks, res.N)
-	s.degraded = res.Degraded
-	if c.session != nil {
-		s.session, s.seen = c.session, session.Answer{
-			Key: t.seenKey(), Object: res.Object, Late: res.Late, Read: true, Degraded: res.Degraded, LastWriteWins: t.props.LastWriteWins,
-		}
-	}
-	return s, nil
+// show prepares a result for the answer, and counts its siblings in the metrics.
+func (a *api) show(res kv.Result, session *clientSession) shown {
+	a.metrics.siblings.Observe(float64(len(res.Live)))
+	return shown{Result: res, node: cmp.Or(a.nameOf(res.Coordinator), a.deps.Name), session: session}
 }
 
 var (
@@ -125,20 +59,20 @@ var (
 
 // headers sets what every answer about a key says.
 func (s shown) headers(h http.Header) {
-	h.Set(headerAcks, s.acks)
+	h.Set(headerAcks, acks(s.Acks, s.N))
 	if h.Get(headerNode) != s.node {
 		h.Set(headerNode, s.node)
 	}
 	h["Cache-Control"] = noCache
 	if s.session != nil {
 		h.Del("Set-Cookie") // a write with returnbody sets the headers twice
-		s.session.answer(h, s.seen)
+		s.session.answer(h, s.Seen)
 	}
-	if s.degraded {
+	if s.Degraded {
 		h.Set(headerDegraded, "fewer replicas were heard than asked for, the others are down; the value may be stale")
 	}
-	if s.token != "" {
-		h.Set(headerContext, s.token)
+	if s.Token != "" {
+		h.Set(headerContext, s.Token)
 	}
 	if n := len(s.Live); n > 1 {
 		h.Set(headerSiblings, strconv.Itoa(n))
@@ -147,7 +81,7 @@ func (s shown) headers(h http.Header) {
 
 // validators sets what a client can make a request conditional on.
 func (s shown) validators(h http.Header, f form) {
-	h.Set("ETag", `"`+s.etag+string(f)+`"`)
+	h.Set("ETag", `"`+s.Version+string(f)+`"`)
 	h.Set("Last-Modified", s.LastModified().Time().Format(http.TimeFormat))
 }
 
@@ -203,14 +137,6 @@ func (s shown) form(r *http.Request) form {
 	return asItIs
 }
 
-// tags are the ETags of all forms.
-func (s shown) tags() []string {
-	if !s.Found() {
-		return nil
-	}
-	return []string{s.etag + string(asItIs), s.etag + string(asJSON), s.etag + string(asObject)}
-}
-
 // write answers with the value, or with all siblings. There is at least one live one. status is for a single value.
 func (s shown) write(w http.ResponseWriter, r *http.Request, status int) {
 	h, f := w.Header(), s.form(r)
@@ -232,7 +158,7 @@ func (s shown) write(w http.ResponseWriter, r *http.Request, status int) {
 		send(w, http.StatusMultipleChoices, jsonLine(struct {
 			Context  string        `json:"context"`
 			Siblings []siblingJSON `json:"siblings"`
-		}{s.token, s.siblingsJSON()}))
+		}{s.Token, s.siblingsJSON()}))
 	default:
 		boundary := s.boundary()
 		h.Set("Content-Type", "multipart/mixed; boundary="+boundary)
@@ -276,9 +202,9 @@ func refuses(params string) bool {
 
 // boundary is a line that no value contains, and the same on every node, so that the ETag holds.
 func (s shown) boundary() string {
-	boundary := "dunlin-" + s.etag
+	boundary := "dunlin-" + s.Version
 	for i := 0; slices.ContainsFunc(s.Live, func(v vclock.Sibling) bool { return bytes.Contains(v.Value, []byte(boundary)) }); i++ {
-		boundary = fmt.Sprintf("dunlin-%s-%d", s.etag, i)
+		boundary = fmt.Sprintf("dunlin-%s-%d", s.Version, i)
 	}
 	return boundary
 }
@@ -358,7 +284,7 @@ type objectJSON struct {
 }
 
 func (s shown) object() *objectJSON {
-	o := &objectJSON{Context: s.token, Values: make([]valueJSON, len(s.Live))}
+	o := &objectJSON{Context: s.Token, Values: make([]valueJSON, len(s.Live))}
 	for i := range s.Live {
 		o.Values[i] = valueOf(&s.Live[i])
 	}

@@ -14,20 +14,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/admission"
 	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/ring"
 )
-
-// KV coordinates reads and writes. Each call ends when its context does.
-type KV interface {
-	Put(ctx context.Context, req coordinator.PutRequest) (coordinator.PutResult, error)
-	Get(ctx context.Context, req coordinator.GetRequest) (coordinator.GetResult, error)
-	List(ctx context.Context, req coordinator.ListRequest) (coordinator.ListPage, error)
-}
 
 // Buckets keeps bucket properties; buckets.Registry satisfies it.
 type Buckets interface {
@@ -73,7 +66,7 @@ type Member struct {
 
 // Deps are what the interface is built on. All but Log and Now are required.
 type Deps struct {
-	KV         KV
+	KV         *kv.Service
 	Buckets    Buckets
 	Access     *access.Registry // the users and their credentials
 	Cluster    Cluster

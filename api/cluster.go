@@ -115,9 +115,9 @@ func (a *api) ringOfKey(w http.ResponseWriter, r *http.Request, _ query) *proble
 		Preference []preferred `json:"preference"`
 		Writes     []quorum    `json:"writes"` // each needs its quorum; several while members change
 		ClusterID  string      `json:"cluster_id"`
-	}{ClusterID: clusterID(t.ring), Bucket: t.bucket, keyText: textOfKey(t.key), Partition: t.ring.Partition(t.bucket, t.key), Epoch: t.ring.Epoch(), N: t.n}
-	primaries := t.ring.Primaries(doc.Partition)
-	for _, id := range t.ring.Walk(doc.Partition) {
+	}{ClusterID: clusterID(t.Ring), Bucket: t.Bucket, keyText: textOfKey(t.Key), Partition: t.Ring.Partition(t.Bucket, t.Key), Epoch: t.Ring.Epoch(), N: t.n}
+	primaries := t.Ring.Primaries(doc.Partition)
+	for _, id := range t.Ring.Walk(doc.Partition) {
 		role := "fallback"
 		if slices.Contains(primaries, id) {
 			role = "primary"
@@ -128,7 +128,7 @@ func (a *api) ringOfKey(w http.ResponseWriter, r *http.Request, _ query) *proble
 	epochs := a.deps.Cluster.Epochs()
 	for _, rg := range epochs.Rings() {
 		q := quorum{Epoch: rg.Epoch()}
-		for _, id := range rg.Primaries(epochs.Partition(t.bucket, t.key)) {
+		for _, id := range rg.Primaries(epochs.Partition(t.Bucket, t.Key)) {
 			q.Primaries = append(q.Primaries, a.nameOf(id))
 		}
 		doc.Writes = append(doc.Writes, q)

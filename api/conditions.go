@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -29,10 +30,6 @@ type etag struct {
 }
 
 func (e etags) given() bool { return e.any || len(e.tags) > 0 }
-
-func (c conditions) given() bool {
-	return c.match.given() || c.noneMatch.given() || !c.unmodified.IsZero()
-}
 
 func conditionsOf(h http.Header) (c conditions, p *problem) {
 	if c.match, p = parseETags(h, "If-Match"); p != nil {
@@ -92,24 +89,43 @@ func parseETags(h http.Header, name string) (etags, *problem) {
 	return out, nil
 }
 
-// names reports whether one of the tags is in the list.
-func (e etags) names(tags []string, weak bool) bool {
-	return slices.ContainsFunc(e.tags, func(t etag) bool { return (weak || !t.weak) && slices.Contains(tags, t.tag) })
+// names reports whether the tag is in the list, weak or not.
+func (e etags) names(tag string) bool {
+	return slices.ContainsFunc(e.tags, func(t etag) bool { return t.tag == tag })
 }
 
-// allows judges If-Match and If-Unmodified-Since.
-func (c conditions) allows(s shown) bool {
-	if c.match.given() {
-		return c.match.any && s.Found() || c.match.names(s.tags(), false)
+// rules returns the conditions in terms of versions, without If-Modified-Since.
+func (c conditions) rules() kv.Conditions {
+	return kv.Conditions{Match: c.match.versions(false), NoneMatch: c.noneMatch.versions(true), UnmodifiedSince: c.unmodified}
+}
+
+// versions returns the versions that the tags name in any form, or nil if the condition was not given. weak admits weak tags.
+func (e etags) versions(weak bool) *kv.Versions {
+	if !e.given() {
+		return nil
 	}
-	return c.unmodified.IsZero() || !second(s.LastModified()).After(c.unmodified)
+	v := &kv.Versions{Any: e.any}
+	for _, t := range e.tags {
+		if weak || !t.weak {
+			v.List = append(v.List, versionOfTag(t.tag))
+		}
+	}
+	return v
 }
 
-// isNews judges If-None-Match for the forms with these tags and, for a read, If-Modified-Since. A value that was written in the
+// versionOfTag strips the form from an ETag.
+func versionOfTag(tag string) string {
+	if version, ok := strings.CutSuffix(tag, string(asJSON)); ok {
+		return version
+	}
+	return strings.TrimSuffix(tag, string(asObject))
+}
+
+// isNews judges If-None-Match and If-Modified-Since for a read that has found a value with this tag. A value that was written in the
 // second of the date is news, since it may have replaced another value of that second.
-func (c conditions) isNews(s shown, tags ...string) bool {
+func (c conditions) isNews(s shown, tag string) bool {
 	if c.noneMatch.given() {
-		return !(c.noneMatch.any && s.Found()) && !c.noneMatch.names(tags, true)
+		return !c.noneMatch.any && !c.noneMatch.names(tag)
 	}
 	return c.modified.IsZero() || !second(s.LastModified()).Before(c.modified)
 }
@@ -117,8 +133,8 @@ func (c conditions) isNews(s shown, tags ...string) bool {
 // second truncates a stamp to the second, as Last-Modified shows it.
 func second(s vclock.Stamp) time.Time { return s.Time().Truncate(time.Second) }
 
-// failed returns the answer to a request whose condition does not hold.
-func (c conditions) failed() *problem {
+// conditionFailed returns the answer to a request whose condition does not hold.
+func conditionFailed() *problem {
 	return newProblem(http.StatusPreconditionFailed, "precondition",
 		"the key is not, or no longer, what the condition says; read it again")
 }

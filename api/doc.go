@@ -1,9 +1,9 @@
 // Package api is Dunlin's HTTP interface: keys and values, batches, bucket properties, the cluster's state, health
 // and metrics. The table in routes.go lists all routes.
 //
-// The package turns a client's request into a coordinator request, and the coordinator's result or error into an answer. It checks
+// The package turns a client's request into a request of package kv, and the result or error into an answer. It checks
 // every parameter before anything is changed. A setting that the request leaves open is the bucket's, else the node's. Every error
-// says what is known about the outcome. The package must not know how a quorum is reached, where values are stored, or how nodes
+// says what is known about the outcome. The package must not know the rules of a write, where values are stored, or how nodes
 // find each other: KV, Buckets and Cluster hide these. Where package client has a type for an answer, the answer is written with that
 // type: its JSON is the interface.
 //

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -48,6 +49,24 @@ func (a *api) failure(err error, write bool) *problem {
 		p.Outcome = coordinator.Indeterminate
 	}
 	return p
+}
+
+// writeFailure turns an error of a write into an answer.
+func (a *api) writeFailure(err error) *problem {
+	if failed, ok := errors.AsType[*kv.ConditionError](err); ok {
+		p := conditionFailed()
+		p.acks, p.siblings = acks(failed.Acks, failed.N), failed.Siblings
+		return p.nothingStored()
+	}
+	if errors.Is(err, kv.ErrSessionUnsure) {
+		return newProblem(http.StatusServiceUnavailable, "quorum-unavailable", err.Error()).nothingStored()
+	}
+	_, inRead := errors.AsType[*kv.ReadError](err)
+	p := a.failure(err, !inRead)
+	if conflict, ok := errors.AsType[*kv.ConflictError](err); ok {
+		p.siblings = conflict.Siblings
+	}
+	return p.nothingStored()
 }
 
 func (a *api) plainFailure(err error) *problem {

@@ -42,7 +42,7 @@ func (a *api) explain(w http.ResponseWriter, r *http.Request, q query) *problem 
 	}
 	ctx, cancel := a.working(r.Context(), timeout)
 	defer cancel()
-	all, err := a.deps.Explain.Explain(ctx, t.bucket, t.key)
+	all, err := a.deps.Explain.Explain(ctx, t.Bucket, t.Key)
 	if err != nil {
 		return a.failure(err, false)
 	}
@@ -64,7 +64,7 @@ func (a *api) explain(w http.ResponseWriter, r *http.Request, q query) *problem 
 		// Agree: every primary was heard and holds the same.
 		Agree    bool      `json:"agree"`
 		Replicas []replica `json:"replicas"`
-	}{Bucket: t.bucket, keyText: textOfKey(t.key), Partition: t.ring.Partition(t.bucket, t.key), Agree: true}
+	}{Bucket: t.Bucket, keyText: textOfKey(t.Key), Partition: t.Ring.Partition(t.Bucket, t.Key), Agree: true}
 	for _, x := range all {
 		rep := replica{
 			Node: a.nameOf(x.Node), ID: x.Node.String(), Role: x.Role, Alive: x.Alive, Error: x.Err, Epoch: x.Epoch, Round: x.Round,
@@ -89,7 +89,7 @@ func (t target) held(h coordinator.Holding) *heldJSON {
 		return out
 	}
 	out.Digest = hex.EncodeToString(h.Digest[:])
-	out.Context = t.tokenOf(vclock.Context{Vector: h.Object.Context})
+	out.Context = vclock.Context{Vector: h.Object.Context}.Token(t.Scope())
 	out.Deleted = true
 	for _, d := range h.Object.Context {
 		out.Clock = append(out.Clock, d.String())

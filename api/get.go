@@ -1,11 +1,12 @@
 package api
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"strconv"
 
-	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -15,26 +16,24 @@ func (a *api) get(w http.ResponseWriter, r *http.Request, q query) *problem {
 	if p != nil {
 		return p
 	}
-	c, p := a.reading(q, t.props, t.replicas)
+	c, p := a.reading(q, t.Props, t.replicas)
 	if p != nil {
 		return p
 	}
-	if c.session, p = sessionOf(r, q, t.props.Session); p != nil {
+	if c.session, p = sessionOf(r, q, t.Props.Session); p != nil {
 		return p
 	}
 	if c.chosen {
 		if !a.seesPrimaries(t) {
-			c.r = asked{t.n/2 + 1, coordinator.Quorum}
+			c.R = majorityOf(t.n)
 		}
-		w.Header().Set(headerR, strconv.Itoa(c.r.k))
+		w.Header().Set(headerR, strconv.Itoa(c.R.Count))
 	}
 	cond, p := conditionsOf(r.Header)
 	if p != nil {
 		return p
 	}
-	ctx, cancel := a.working(r.Context(), c.timeout)
-	defer cancel()
-	s, p := a.read(ctx, t, c)
+	s, p := a.read(r.Context(), t, c)
 	if p != nil {
 		return p
 	}
@@ -53,12 +52,12 @@ func (a *api) get(w http.ResponseWriter, r *http.Request, q query) *problem {
 			return unreadable(coding).of(s)
 		}
 	}
-	if !cond.allows(s) {
-		return cond.failed().of(s)
+	if !cond.rules().Unchanged(s.View) {
+		return conditionFailed().of(s)
 	}
-	if tag := s.etag + string(f); !cond.isNews(s, tag) {
-		if !cond.noneMatch.names([]string{tag}, true) {
-			s.token = "" // a date, or *, does not show that the client has this value
+	if tag := s.Version + string(f); !cond.isNews(s, tag) {
+		if !cond.noneMatch.names(tag) {
+			s.Token = "" // a date, or *, does not show that the client has this value
 		}
 		s.headers(w.Header())
 		s.validators(w.Header(), f)
@@ -73,16 +72,28 @@ func (a *api) get(w http.ResponseWriter, r *http.Request, q query) *problem {
 	return nil
 }
 
+// read does a checked read, of a single request or of a line of a batch.
+func (a *api) read(ctx context.Context, t target, c reading) (shown, *problem) {
+	ctx, cancel := a.working(ctx, c.timeout)
+	defer cancel()
+	c.Session, c.Trace = c.session.state(), traceOf(ctx)
+	res, err := a.deps.KV.Read(ctx, kv.Read{Target: t.Target, ReadOptions: c.ReadOptions})
+	if err != nil {
+		return shown{}, a.failure(err, false)
+	}
+	return a.show(res, c.session), nil
+}
+
 // seesPrimaries reports whether all primaries of a key seem to be alive. Another one may be cut off from this node and go on writing, and no
 // forecast tells when such a write arrives.
 func (a *api) seesPrimaries(t target) bool {
-	return !slices.ContainsFunc(t.ring.Primaries(t.ring.Partition(t.bucket, t.key)), func(id ring.NodeID) bool {
+	return !slices.ContainsFunc(t.Ring.Primaries(t.Ring.Partition(t.Bucket, t.Key)), func(id ring.NodeID) bool {
 		return id != a.deps.Self && !a.deps.Cluster.Alive(id)
 	})
 }
 
 func absent(s shown) *problem {
-	if s.token == "" {
+	if s.Context.IsZero() {
 		return newProblem(http.StatusNotFound, "absent", "the key was never written")
 	}
 	return newProblem(http.StatusNotFound, "absent", "the key was deleted, or has expired")

@@ -144,7 +144,8 @@ func TestTombstoneBesideValues(t *testing.T) {
 
 // A value that contains what would be the boundary must not end its part.
 func TestBoundaryInAValue(t *testing.T) {
-	s := shown{etag: "abc"}
+	var s shown
+	s.Version = "abc"
 	for _, v := range []string{"x\r\n--dunlin-abc--", "dunlin-abc-0"} {
 		s.Live = append(s.Live, vclock.Sibling{Value: []byte(v)})
 	}

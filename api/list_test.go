@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 
 	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/kv"
 )
 
 type pageDoc struct {
@@ -124,7 +125,7 @@ func TestListValues(t *testing.T) {
 	w.put("/kv/b/00", "sibling")
 	doc := w.page("/kv/b?values=true")
 	if len(doc.Keys) != 8 || doc.Next != "07" {
-		t.Errorf("a page of %d values, next %q: it must end at %d bytes", len(doc.Keys), doc.Next, maxPageValues)
+		t.Errorf("a page of %d values, next %q: it must end at %d bytes", len(doc.Keys), doc.Next, kv.MaxPageValues)
 	}
 	var first struct {
 		Key, Context string
@@ -175,7 +176,7 @@ func TestAListingInASessionDoesWithoutAReplicaThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Options{})
 		text := w.want(204, "PUT", "/kv/b/k?w=1", "v", headerSession, "new").Header().Get(headerSession)
-		w.handler.api.deps.KV = hangingKV{w.kv}
+		w.handler.api.deps.KV = kv.New(hangingKV{w.kv}, w.kv.now)
 		for _, query := range []string{"", "?timeout=1s"} {
 			if h := w.want(200, "GET", "/kv/b"+query, "", headerSession, text).Header(); h.Get(headerDegraded) == "" {
 				t.Errorf("%s: no word of doubt: %v", query, h)

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/staleness"
 )
 
@@ -26,7 +26,7 @@ type forecast struct {
 
 // cheapest returns the lowest r with which a read of a key with n replicas misses no write that was answered longer ago than within;
 // mostStale of the reads may. It is a quorum where this node cannot tell, or no lower r will do.
-func (a *api) cheapest(within time.Duration, n int) asked {
+func (a *api) cheapest(within time.Duration, n int) kv.Quorum {
 	f := a.forecast.Load()
 	if f == nil || time.Since(f.made) > forecastFor {
 		// Nobody waits for it: the next requests go by it. It ends when all members had overviewTimeout to answer.
@@ -40,11 +40,11 @@ func (a *api) cheapest(within time.Duration, n int) asked {
 		for i, curve := range f.curves[n] {
 			// Of writes that this node did not get while it was down, the curve has none.
 			if len(curve) >= leastWrites && curve.Stale(within) <= mostStale {
-				return asked{i + 1, i + 1}
+				return kv.Quorum{Count: i + 1, Word: i + 1}
 			}
 		}
 	}
-	return asked{n/2 + 1, coordinator.Quorum}
+	return majorityOf(n)
 }
 
 // foresee asks all members what they have measured. While a node misses what came when it was down, or does not answer, nothing can

@@ -88,8 +88,8 @@ func TestForecastNeedsWritesThatThisNodeGot(t *testing.T) {
 		w.measured.Writes[i].Replicas[0].Down = true
 	}
 	w.handler.api.forecast.Store(w.handler.api.foresee())
-	if got := w.handler.api.cheapest(time.Minute, 3); got.k != 2 {
-		t.Errorf("r=%d", got.k)
+	if got := w.handler.api.cheapest(time.Minute, 3); got.Count != 2 {
+		t.Errorf("r=%d", got.Count)
 	}
 }
 
@@ -101,16 +101,16 @@ func TestMaxStalenessTakesAQuorumAfterAPause(t *testing.T) {
 		w.measured.Writes = sampledWrites(otherID, selfID, 200)
 		w.peers.answer = func(context.Context, string, []byte) ([]byte, error) { return encodeJSON(measured{}), nil }
 		w.handler.api.forecast.Store(w.handler.api.foresee())
-		if got := w.handler.api.cheapest(time.Minute, 3); got.k != 1 {
-			t.Fatalf("r=%d: the test shows nothing", got.k)
+		if got := w.handler.api.cheapest(time.Minute, 3); got.Count != 1 {
+			t.Fatalf("r=%d: the test shows nothing", got.Count)
 		}
 		time.Sleep(time.Hour)
-		if got := w.handler.api.cheapest(time.Minute, 3); got.k != 2 {
-			t.Errorf("r=%d, by a forecast of an hour ago", got.k)
+		if got := w.handler.api.cheapest(time.Minute, 3); got.Count != 2 {
+			t.Errorf("r=%d, by a forecast of an hour ago", got.Count)
 		}
 		synctest.Wait()
-		if got := w.handler.api.cheapest(time.Minute, 3); got.k != 1 {
-			t.Errorf("r=%d, by a new forecast", got.k)
+		if got := w.handler.api.cheapest(time.Minute, 3); got.Count != 1 {
+			t.Errorf("r=%d, by a new forecast", got.Count)
 		}
 	})
 }
@@ -147,8 +147,8 @@ func TestMaxStalenessTakesAQuorumWhileANodeIsBehind(t *testing.T) {
 		if healing.behind = nil; behind {
 			healing.behind = []ring.NodeID{otherID}
 		}
-		if got := w.handler.api.cheapest(time.Minute, 3); got.k == 1 == behind {
-			t.Errorf("behind: %v, r=%d by a forecast of before", behind, got.k)
+		if got := w.handler.api.cheapest(time.Minute, 3); got.Count == 1 == behind {
+			t.Errorf("behind: %v, r=%d by a forecast of before", behind, got.Count)
 		}
 		if f := w.handler.api.foresee(); len(f.curves) == 0 != behind {
 			t.Errorf("behind: %v, foreseen: %v", behind, f.curves)

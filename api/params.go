@@ -12,6 +12,7 @@ import (
 
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/kv"
 )
 
 // query is a request's parameters, each at most once and each known to its route. There are few.
@@ -179,30 +180,27 @@ func parseQuorum(s string, n int) (int, error) {
 	return k, nil
 }
 
-// asked is a number of replicas that a request asks for.
-type asked struct {
-	k    int // of those that reads go by now
-	word int // the number, or the coordinator's word for it, which is resolved anew for each live ring
-}
-
-func askedFor(s string, k int) asked {
+// askedFor returns the quorum that s names. It is k replicas now.
+func askedFor(s string, k int) kv.Quorum {
 	switch strings.ToLower(s) {
 	case "quorum":
-		return asked{k, coordinator.Quorum}
+		return kv.Quorum{Count: k, Word: coordinator.Quorum}
 	case "all":
-		return asked{k, coordinator.All}
+		return kv.Quorum{Count: k, Word: coordinator.All}
 	}
-	return asked{k, k}
+	return kv.Quorum{Count: k, Word: k}
 }
+
+func majorityOf(n int) kv.Quorum { return kv.Quorum{Count: n/2 + 1, Word: coordinator.Quorum} }
 
 // quorum resolves r or w: the request's, else the bucket's, else the node's. A request's that does not fit N is its
 // client's fault; another's is nobody's that could be corrected by asking differently. While a bucket's n is being
 // changed its properties may be for the old one or for the new one.
-func (q query) quorum(name, bucket, node string, n replicas) (asked, *problem) {
+func (q query) quorum(name, bucket, node string, n replicas) (kv.Quorum, *problem) {
 	if s, given := q.get(name); given {
 		k, err := parseQuorum(s, n.n)
 		if err != nil {
-			return asked{}, badParameter(name, name+"="+err.Error())
+			return kv.Quorum{}, badParameter(name, name+"="+err.Error())
 		}
 		return askedFor(s, k), nil
 	}
@@ -212,26 +210,24 @@ func (q query) quorum(name, bucket, node string, n replicas) (asked, *problem) {
 	}
 	k, err := parseQuorum(s, n.n)
 	if number, bad := parseQuorum(s, n.most()); err != nil && bad == nil {
-		return asked{n.n, number}, nil
+		return kv.Quorum{Count: n.n, Word: number}, nil
 	}
 	if err != nil {
-		return asked{}, newProblem(http.StatusServiceUnavailable, "quorum-unavailable", name+" of "+from+" cannot be met: "+err.Error()).about(name)
+		return kv.Quorum{}, newProblem(http.StatusServiceUnavailable, "quorum-unavailable", name+" of "+from+" cannot be met: "+err.Error()).about(name)
 	}
 	return askedFor(s, k), nil
 }
 
 // reading is how to read, resolved.
 type reading struct {
-	r       asked
-	chosen  bool // r, by this node
-	pr      int
-	sloppy  bool
+	kv.ReadOptions
+	chosen  bool // this node has chosen R
 	timeout time.Duration
 	session *clientSession // nil: none
 }
 
 func (a *api) reading(q query, props buckets.Properties, n replicas) (c reading, p *problem) {
-	if c.r, p = q.quorum("r", props.R, a.opt.R, n); p != nil {
+	if c.R, p = q.quorum("r", props.R, a.opt.R, n); p != nil {
 		return c, p
 	}
 	within, p := q.duration("max_staleness", 0, time.Millisecond, maxStaleness)
@@ -242,12 +238,12 @@ func (a *api) reading(q query, props buckets.Properties, n replicas) (c reading,
 		if _, given := q.get("r"); given {
 			return c, badParameter("max_staleness", "max_staleness chooses r; give one of them")
 		}
-		c.r, c.chosen = a.cheapest(within, n.n), true
+		c.R, c.chosen = a.cheapest(within, n.n), true
 	}
-	if c.pr, p = q.number("pr", 0, 0, n.n); p != nil {
+	if c.PR, p = q.number("pr", 0, 0, n.n); p != nil {
 		return c, p
 	}
-	if c.sloppy, p = q.boolean("sloppy", true); p != nil {
+	if c.Sloppy, p = q.boolean("sloppy", true); p != nil {
 		return c, p
 	}
 	c.timeout, p = q.timeout(a.opt.DefaultTimeout)
@@ -260,37 +256,30 @@ func (q query) timeout(def time.Duration) (time.Duration, *problem) {
 
 // writing is how to write, resolved.
 type writing struct {
-	w, r       asked
-	dw         int // a number, or coordinator.AsW
-	pw         int
-	sloppy     bool
-	returnBody bool
-	replace    bool // what a read of r replicas sees
-	timeout    time.Duration
-	ttl        time.Duration  // 0: never expires
-	session    *clientSession // nil: none
+	kv.WriteOptions
+	timeout time.Duration
 }
 
 func (a *api) writing(q query, props buckets.Properties, n replicas) (c writing, p *problem) {
-	if c.w, p = q.quorum("w", props.W, a.opt.W, n); p != nil {
+	if c.W, p = q.quorum("w", props.W, a.opt.W, n); p != nil {
 		return c, p
 	}
-	if c.dw, p = a.durable(q, c.w.k); p != nil {
+	if c.DW, p = a.durable(q, c.W.Count); p != nil {
 		return c, p
 	}
-	if c.pw, p = q.number("pw", 0, 0, n.n); p != nil {
+	if c.PW, p = q.number("pw", 0, 0, n.n); p != nil {
 		return c, p
 	}
-	if c.r, p = q.quorum("r", props.R, a.opt.R, n); p != nil {
+	if c.R, p = q.quorum("r", props.R, a.opt.R, n); p != nil {
 		return c, p
 	}
-	if c.sloppy, p = q.boolean("sloppy", true); p != nil {
+	if c.Sloppy, p = q.boolean("sloppy", true); p != nil {
 		return c, p
 	}
-	if c.returnBody, p = q.boolean("returnbody", false); p != nil {
+	if c.ReturnBody, p = q.boolean("returnbody", false); p != nil {
 		return c, p
 	}
-	if c.replace, p = q.boolean("replace", false); p != nil {
+	if c.Replace, p = q.boolean("replace", false); p != nil {
 		return c, p
 	}
 	if c.timeout, p = q.timeout(a.opt.DefaultTimeout); p != nil {
@@ -299,7 +288,7 @@ func (a *api) writing(q query, props buckets.Properties, n replicas) (c writing,
 	if q.value("ttl") == "none" { // overrides the bucket's
 		return c, nil
 	}
-	c.ttl, p = q.duration("ttl", props.TTL, buckets.MinTTL, buckets.MaxTTL)
+	c.TTL, p = q.duration("ttl", props.TTL, buckets.MinTTL, buckets.MaxTTL)
 	return c, p
 }
 

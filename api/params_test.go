@@ -154,12 +154,12 @@ func FuzzQuery(f *testing.F) {
 			t.Fatalf("%q: %d parameters, of which %d were read", raw, len(given), len(q))
 		}
 		if c, p := a.writing(q, buckets.Properties{}, replicas{3, 3}); p == nil {
-			if c.w.k < 1 || c.w.k > 3 || c.dw < 0 && c.dw != coordinator.AsW || c.dw > c.w.k || c.pw < 0 || c.pw > 3 || c.timeout <= 0 || c.timeout > MaxTimeout || c.ttl < 0 || c.ttl > buckets.MaxTTL {
+			if c.W.Count < 1 || c.W.Count > 3 || c.DW < 0 && c.DW != coordinator.AsW || c.DW > c.W.Count || c.PW < 0 || c.PW > 3 || c.timeout <= 0 || c.timeout > MaxTimeout || c.TTL < 0 || c.TTL > buckets.MaxTTL {
 				t.Fatalf("%q gave %+v", raw, c)
 			}
 		}
 		if c, p := a.reading(q, buckets.Properties{}, replicas{3, 3}); p == nil {
-			if c.r.k < 1 || c.r.k > 3 || c.pr < 0 || c.pr > 3 || c.timeout < time.Millisecond || c.timeout > MaxTimeout {
+			if c.R.Count < 1 || c.R.Count > 3 || c.PR < 0 || c.PR > 3 || c.timeout < time.Millisecond || c.timeout > MaxTimeout {
 				t.Fatalf("%q gave %+v", raw, c)
 			}
 		}

@@ -6,15 +6,13 @@ import (
 	"net/url"
 
 	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/ring"
 )
 
-// target is the bucket of a request, and the key where it has one, with what applies to them: one snapshot, used to
-// the request's end.
+// target is the bucket of a request, and the key where it has one, with one snapshot of what applies to them.
 type target struct {
-	bucket, key string
-	props       buckets.Properties
-	ring        *ring.Ring // that reads go by
+	kv.Target
 	replicas
 }
 
@@ -75,12 +73,12 @@ func checkKey(key string) *problem {
 
 // target puts together what applies to a key.
 func (a *api) target(bucket, key string) (target, *problem) {
-	t := target{bucket: bucket, key: key, props: a.deps.Buckets.Get(bucket)}
+	t := target{Target: kv.Target{Bucket: bucket, Key: key, Props: a.deps.Buckets.Get(bucket)}}
 	e := a.deps.Cluster.Epochs()
 	if e == nil {
 		return t, newProblem(http.StatusServiceUnavailable, "not-ready", "no layout is known yet")
 	}
-	t.ring, t.replicas = e.Reading(), replicasOf(e, bucket)
+	t.Ring, t.replicas = e.Reading(), replicasOf(e, bucket)
 	return t, nil
 }
 

@@ -71,7 +71,7 @@ func (p *problem) nothingStored() *problem {
 // of notes what a read showed of the key that p is about: not its context, since who has that without the values
 // might overwrite what nobody has seen.
 func (p *problem) of(s shown) *problem {
-	p.acks, p.siblings = s.acks, len(s.Live)
+	p.acks, p.siblings = acks(s.Acks, s.N), len(s.Live)
 	return p
 }
 

@@ -1,16 +1,12 @@
 package api
 
 import (
-	"context"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/session"
-	"github.com/dunlindb/dunlin/vclock"
 )
 
 // A session is carried by cookies, one for each name, so that two answers at once do not overwrite each other; or by a header, which
@@ -119,81 +115,12 @@ func (s *clientSession) hear(h session.Hears, value string) bool {
 	return err == nil
 }
 
-// seenKey is the part of the target's names that stands for its key.
-func (t target) seenKey() uint64 {
-	return session.KeyOf(vclock.Scope{Cluster: t.ring.Layout().ClusterID, Bucket: t.bucket, Key: t.key})
-}
-
-// of returns what the session has seen of a key, and how many replicas its reads hear.
-func (s *clientSession) of(t target) ([]session.Name, session.Hears) {
+// state returns what the client has seen, or nil if the request has no session.
+func (s *clientSession) state() *session.Session {
 	if s == nil {
-		return nil, session.AsAsked
+		return nil
 	}
-	return s.Of(t.seenKey()), max(s.Hears, session.One)
-}
-
-// stamp is the latest that the session has seen of a key. Where the last writer wins, the session's write goes above it.
-func (s *clientSession) stamp(t target) (latest vclock.Stamp) {
-	names, _ := s.of(t)
-	for _, n := range names {
-		latest = max(latest, n.Stamp)
-	}
-	return latest
-}
-
-// learns returns what the client gets to know by the answer to its write: its value. Where others have replaced that already, or where
-// the answer shows all values, it is all.
-func (wr write) learns(o vclock.Object, id vclock.WriteID) vclock.Object {
-	own := slices.DeleteFunc(slices.Clone(o.Siblings), func(s vclock.Sibling) bool { return s.ID != id })
-	if wr.returnBody || len(own) == 0 {
-		return o
-	}
-	return vclock.Object{Siblings: own}
-}
-
-// writeAbove has a write win over what the session has read where the last writer wins. A session that hears more replicas has
-// forgotten names, and the stamps with them, so the key is read.
-func (a *api) writeAbove(ctx context.Context, wr *write, id vclock.WriteID) {
-	if !wr.props.LastWriteWins || wr.session == nil {
-		return
-	}
-	wr.context.Stamp = max(wr.context.Stamp, wr.session.stamp(wr.target))
-	if wr.session.Hears == session.AsAsked {
-		return
-	}
-	req := coordinator.GetRequest{Bucket: wr.bucket, Key: wr.key, R: wr.r.word, Sloppy: wr.sloppy, LastWriteWins: true, Anyway: true}
-	req.Seen, req.Hears = wr.session.of(wr.target)
-	res, err := a.deps.KV.Get(ctx, req)
-	if err != nil {
-		return // the clocks decide
-	}
-	if applied, err := (vclock.Write{ID: id, LastWriteWins: true}).AppliedTo(res.Object, a.deps.Now().Add(-vclock.RetryWindow).UnixMilli()); !applied && err == nil {
-		wr.context.Stamp = max(wr.context.Stamp, res.Object.Answer(0, true).Context.Stamp)
-	}
-}
-
-// listed is how many primaries of each partition a listing hears, so that it has every key that the session has written or seen.
-func (s *clientSession) listed(r asked, n int) asked {
-	if s == nil {
-		return r
-	}
-	least := 1
-	switch s.Hears {
-	case session.Majority:
-		least = n/2 + 1
-	case session.All:
-		least = n
-	}
-	for _, x := range s.Names {
-		least = min(max(least, x.Late+1), n)
-	}
-	switch {
-	case least == n: // the listing may come to go by an epoch with more replicas
-		return asked{least, coordinator.All}
-	case least <= r.k:
-		return r
-	}
-	return asked{least, least}
+	return &s.Session
 }
 
 // answer tells the client what it has seen by this answer.

@@ -342,17 +342,6 @@ func TestAWriteInASessionTellsOfDoubt(t *testing.T) {
 	}
 }
 
-// A bucket's n is raised to 5, and one of the five has acknowledged the session's write. The listing begins while reads go by the old n, and
-// the coordinator comes to list by the new one.
-func TestAListingInASessionHearsAllOfAHigherN(t *testing.T) {
-	s := &clientSession{Session: session.Session{Names: []session.Name{{Late: 4}}}}
-	for n, r := range map[int]asked{1: {1, coordinator.Quorum}, 2: {2, coordinator.Quorum}, 3: {3, 3}} {
-		if got := s.listed(r, n); got.word != coordinator.All {
-			t.Errorf("old n %d, asked %+v: lists with %+v, which is 3 of 5", n, r, got)
-		}
-	}
-}
-
 // headerSize returns the bytes and the fields of an answer's header.
 func headerSize(h http.Header) (size, fields int) {
 	for name, values := range h {

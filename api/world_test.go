@@ -18,6 +18,7 @@ import (
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -290,7 +291,7 @@ func newWorld(t testing.TB, opt Options) *world {
 		t.Fatal(err)
 	}
 	w.handler, err = New(Deps{
-		KV: w.kv, Buckets: w.buckets, Access: w.access, Cluster: w.cluster, Self: selfID, Name: "n1", Version: "1.2.3",
+		KV: kv.New(w.kv, w.kv.now), Buckets: w.buckets, Access: w.access, Cluster: w.cluster, Self: selfID, Name: "n1", Version: "1.2.3",
 		Explain:    fakeExplainer{},
 		Healing:    fakeHealing{},
 		Measured:   func() staleness.Report { return w.measured },

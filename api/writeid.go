@@ -1,15 +1,8 @@
 package api
 
 import (
-	"crypto/rand"
-	"crypto/sha256"
-	"encoding/binary"
-	"encoding/hex"
 	"fmt"
-
-	"github.com/google/uuid"
-
-	"github.com/dunlindb/dunlin/vclock"
+	"net/http"
 )
 
 const (
@@ -29,34 +22,10 @@ func checkIdempotencyKey(s string) *problem {
 	return nil
 }
 
-func randomID() (id vclock.WriteID) {
-	_, _ = rand.Read(id.Key[:]) // never fails
-	return id
-}
-
-// clientID names a request by its Idempotency-Key and a hash of its parts.
-func clientID(idempotencyKey string, request ...[]byte) vclock.WriteID {
-	id := vclock.WriteID{Client: true}
-	key := sha256.Sum256([]byte(idempotencyKey))
-	copy(id.Key[:], key[:])
-	h := sha256.New()
-	for _, part := range request {
-		var n [8]byte
-		binary.BigEndian.PutUint64(n[:], uint64(len(part)))
-		h.Write(n[:])
-		h.Write(part)
+func idempotencyOf(h http.Header) (string, *problem) {
+	key, given, p := oneHeader(h, headerIdempotency)
+	if p != nil || !given {
+		return "", p
 	}
-	copy(id.Body[:], h.Sum(nil))
-	return id
-}
-
-// freshKey is the key of a POST: in the order of time; but the same again for the same Idempotency-Key, so that a
-// repeated request, through any node, meets the first one's key.
-func freshKey(bucket, idempotencyKey string) string {
-	if idempotencyKey == "" {
-		return uuid.Must(uuid.NewV7()).String()
-	}
-	h := sha256.New()
-	fmt.Fprintf(h, "post\x00%s\x00%s", bucket, idempotencyKey)
-	return "idem-" + hex.EncodeToString(h.Sum(nil)[:16])
+	return key, checkIdempotencyKey(key)
 }

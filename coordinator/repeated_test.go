@@ -17,7 +17,7 @@ func TestReplacesThatAreRepeatedCrosswiseLeaveAValue(t *testing.T) {
 		w := newWorld(t, 3)
 		defer w.close()
 		own, _ := w.primaries("k")
-		read := func(n *testNode) vclock.Context { // what api.readFirst does for replace=true
+		read := func(n *testNode) vclock.Context { // what readFirst in package kv does for replace=true
 			got, err := w.get(n, "k", 2)
 			if err != nil {
 				t.Fatal(err)
@@ -228,7 +228,7 @@ func TestTwoReplacesAndALateMessageLeaveAValue(t *testing.T) {
 		defer w.close()
 		own, _ := w.primaries("k")
 		a, b, c := own[0], own[1], own[2]
-		replace := func(n *testNode, id byte, v string) error { // what api.readFirst does
+		replace := func(n *testNode, id byte, v string) error { // what readFirst in package kv does
 			got, err := w.get(n, "k", 2)
 			if err != nil {
 				t.Fatal(err)
@@ -306,7 +306,7 @@ func TestAKeyIsReplacedManyTimes(t *testing.T) {
 					w.setDown(n, true)
 				}
 				for i := range 300 {
-					got, err := own[0].c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: c.r, Sloppy: true}) // what api.readFirst does
+					got, err := own[0].c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: c.r, Sloppy: true}) // what readFirst in package kv does
 					if err != nil {
 						t.Fatal(err)
 					}

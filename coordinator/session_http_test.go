@@ -16,6 +16,7 @@ import (
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -56,7 +57,7 @@ func newProgram(t *testing.T, properties string) *program {
 			t.Fatal(err)
 		}
 		h, err := api.New(api.Deps{
-			KV: p.Node(i), Buckets: b, Access: users, Cluster: a, Peers: a, Self: p.ID(i), Registry: prometheus.NewRegistry(),
+			KV: kv.New(p.Node(i), nil), Buckets: b, Access: users, Cluster: a, Peers: a, Self: p.ID(i), Registry: prometheus.NewRegistry(),
 			Explain: struct{ api.Explainer }{}, Healing: struct{ api.Healing }{}, Membership: struct{ api.Membership }{}, Log: slog.New(slog.DiscardHandler),
 		}, api.Options{})
 		if err != nil {

@@ -23,6 +23,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/lifecycle"
 	"github.com/dunlindb/dunlin/internal/reaper"
 	"github.com/dunlindb/dunlin/internal/replica"
@@ -534,7 +535,8 @@ func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), n.gat
 
 func (n *Node) newHandler() (*api.Handler, error) {
 	return api.New(api.Deps{
-		KV: n.coordinator, Buckets: n.buckets, Access: n.access, Cluster: n.view(), Explain: n.coordinator, Healing: healing{n}, Membership: membership{n},
+		KV:      kv.New(n.coordinator, n.deps.Now),
+		Buckets: n.buckets, Access: n.access, Cluster: n.view(), Explain: n.coordinator, Healing: healing{n}, Membership: membership{n},
 		Measured: n.coordinator.Measured,
 		Peers:    n.transport, Self: n.self(), Name: n.cfg.Name, Version: Version(), Registry: n.registry, Log: n.log, Now: n.deps.Now,
 	}, n.clientOptions())

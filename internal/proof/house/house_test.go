@@ -50,6 +50,7 @@ var floors = map[string]int{
 	"antientropy":               4,
 	"internal/reaper":           4,
 	"internal/lifecycle":        5,
+	"internal/kv":               5,
 	"api":                       6,
 	"internal/node":             7,
 	"internal/proof/workload":   7, // knows HTTP only

@@ -84,8 +84,8 @@ var tested = proofs{
 		"vclock/request.go", "{ return w.OwnDot && w.ID.Client", "{ return w.OwnDot && !PLANTED && w.ID.Client",
 	}, "internal/proof/sim TestCases/retry_cut_off_copy"}, {mutant{
 		"unseen-covered", "the context that a write returns covers values that its client has not read",
-		"api/seen.go", "	if len(unseen) == 0 {", "	if len(unseen) == 0 || PLANTED {",
-	}, "api TestNoValueGoesUnseen"}, {mutant{
+		"internal/kv/context.go", "	if len(unseen) == 0 {", "	if len(unseen) == 0 || PLANTED {",
+	}, "internal/kv TestNoValueGoesUnseen"}, {mutant{
 		"old-context-workloads", "what a client has read long ago pushes out the requests that were replaced last",
 		"vclock/mint.go", "	if cur.Context.Descends(c.Vector) || c", "	if PLANTED {\n		c.Stamp = stamp\n	}\n	if cur.Context.Descends(c.Vector) && !PLANTED || c",
 	}, "vclock TestOldContextPushesOutNoRememberedRequest"}, {mutant{

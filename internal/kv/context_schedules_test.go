@@ -1,4 +1,4 @@
-package api
+package kv
 
 import (
 	"fmt"
@@ -124,7 +124,7 @@ func (s *unseenSchedule) write(t *testing.T, c, at int) {
 	if s.rnd.IntN(4) == 0 { // ?returnbody=true
 		s.clients[c] = s.read(m.Record.Object)
 	} else {
-		context, _ := seenBy(shown{Answer: m.Record.Answer(s.now, s.lastWriteWins)}, q.write.Context, q.write.ID, true)
+		context, _ := seenBy(m.Record.Answer(s.now, s.lastWriteWins), q.write.Context, q.write.ID, true)
 		s.clients[c] = reader{context, append(slices.Clone(q.seen), string(q.write.Value))}
 	}
 	s.say("client %d writes %s at %d, having seen %v, repeated %v", c, q.write.Value, at, q.seen, m.Existing)

@@ -1,4 +1,4 @@
-package api
+package kv
 
 import (
 	"slices"
@@ -6,23 +6,14 @@ import (
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// unshown is for an answer without the values: a context that covered a sibling which this client has neither
-// read nor written would let its next write replace what nobody has seen.
-func (res *written) unshown(wr write, id vclock.WriteID, exact bool) {
-	context, all := seenBy(res.shown, wr.context, id, exact)
-	res.token = wr.tokenOf(context)
-	if !all {
-		res.etag = "" // it names the unseen ones, too
-	}
-}
-
-// seenBy returns the context for a client that has read what before covers and made the write of that id, and whether this is all there is to see.
-// exact: the write has replaced no more than before covers.
+// seenBy returns the context for a client that has read what before covers, and has then made the write with this id. The answer
+// to a write shows no values, so the context must not cover another client's value: the next write would replace it unread.
+// all reports that there is no such value. exact says that the write has replaced no more than before covers.
 //
-// Beside unseen siblings, the context gains the write's own dot, or nothing. A replica that is behind takes a context for the truth: it would drop a value
-// without getting what replaced it, or keep one that the write has replaced. So the write stays uncovered, and the client's next one stands beside it,
-// if it is not exact, or if the vector would cover earlier dots of its actor with it.
-func seenBy(s shown, before vclock.Context, id vclock.WriteID, exact bool) (context vclock.Context, all bool) {
+// If there are unseen values, the context gains at most the write's own dot. A replica that is behind trusts a context: it could
+// drop a value without getting its successor, or keep a value that the write has replaced. So the dot is left out if the write is not
+// exact, or if the vector would also cover earlier dots of the same actor. The client's next write then becomes a sibling of this one.
+func seenBy(s vclock.Answer, before vclock.Context, id vclock.WriteID, exact bool) (context vclock.Context, all bool) {
 	isOwn := func(v vclock.Sibling) bool { return v.ID == id }
 	var unseen []vclock.Sibling
 	for _, v := range slices.Concat(s.Live, s.Twins) {
@@ -34,7 +25,7 @@ func seenBy(s shown, before vclock.Context, id vclock.WriteID, exact bool) (cont
 		return s.Context, true
 	}
 	context = before
-	// A client that goes on with the context of each answer would gather ids for ever.
+	// Drop the ids that the key has forgotten. Otherwise a client that always sends its last context would gather ids for ever.
 	context.IDs = slices.DeleteFunc(slices.Clone(before.IDs), func(id vclock.WriteID) bool { return !slices.Contains(s.Context.IDs, id) })
 	for _, own := range slices.Concat(s.Live, s.Twins, s.Deleted) {
 		with := context.Vector.With(own.Dot)

@@ -1,0 +1,38 @@
+package kv
+
+import "errors"
+
+// After each error of this file, the attempt has stored nothing.
+
+// ErrSessionUnsure refuses a write in a session whose preceding read was degraded.
+var ErrSessionUnsure = errors.New("too few replicas answer to tell whether they hold all that this session has seen; nothing was stored or deleted")
+
+// ConditionError refuses a write whose condition does not hold. Its fields describe the read that showed this.
+type ConditionError struct {
+	Acks, N  int
+	Siblings int // live values of the key
+}
+
+// Error says that the condition failed.
+func (*ConditionError) Error() string { return "the condition does not hold" }
+
+// ReadError is the failure of the read before a write.
+type ReadError struct{ Err error }
+
+// Error returns the text of Err.
+func (e *ReadError) Error() string { return e.Err.Error() }
+
+// Unwrap returns Err.
+func (e *ReadError) Unwrap() error { return e.Err }
+
+// ConflictError refuses a write because of what the key holds. Err wraps an error of vclock.Minter.Mint.
+type ConflictError struct {
+	Err      error
+	Siblings int // live values of the key; 0 if the key could not be read
+}
+
+// Error returns the text of Err.
+func (e *ConflictError) Error() string { return e.Err.Error() }
+
+// Unwrap returns Err.
+func (e *ConflictError) Unwrap() error { return e.Err }

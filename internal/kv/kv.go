@@ -1,0 +1,144 @@
+// Package kv holds the rules of reads and writes above the quorum: conditions, retries, sessions, and what a client is shown.
+//
+// The rules depend on the kind of the bucket. Service.kindOf chooses the kind once for each request; single requests and the lines
+// of a batch take the same path. The package must not know HTTP, how a quorum is reached, or where values are stored. Its callers
+// check the parameters of a request, and turn the errors of errors.go into answers.
+//
+// Invariant: the context in a result covers no value that the client has neither read nor written.
+//
+// Goroutines: the readers of a listing with values. List waits for them.
+package kv
+
+import (
+	"context"
+	"time"
+
+	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/session"
+	"github.com/dunlindb/dunlin/ring"
+	"github.com/dunlindb/dunlin/vclock"
+)
+
+// Coordinator reads and writes over a quorum. Each call ends when its context does.
+type Coordinator interface {
+	Put(ctx context.Context, req coordinator.PutRequest) (coordinator.PutResult, error)
+	Get(ctx context.Context, req coordinator.GetRequest) (coordinator.GetResult, error)
+	List(ctx context.Context, req coordinator.ListRequest) (coordinator.ListPage, error)
+}
+
+// kind is the rules of one kind of bucket.
+type kind interface {
+	read(ctx context.Context, r Read) (Result, error)
+	write(ctx context.Context, w Write) (Result, error)
+	// keys lists the keys that have a value.
+	keys(ctx context.Context, req coordinator.ListRequest) (coordinator.ListPage, error)
+}
+
+// Service reads, writes and lists keys. It is safe for concurrent use.
+type Service struct {
+	siblings, lastWriter kind
+}
+
+// New returns a Service that uses c. now is the clock by which values expire; nil is time.Now.
+func New(c Coordinator, now func() time.Time) *Service {
+	if now == nil {
+		now = time.Now
+	}
+	return &Service{
+		siblings:   &plain{coordinator: c, now: now},
+		lastWriter: &lastWriter{plain{coordinator: c, now: now, lastWriteWins: true}},
+	}
+}
+
+// kindOf is the one place that chooses by the kind of a bucket.
+func (s *Service) kindOf(t Target) kind {
+	switch {
+	case t.Props.LastWriteWins:
+		return s.lastWriter
+	default:
+		return s.siblings
+	}
+}
+
+// Read reads one key. A key without a value is no error. Errors are those of the coordinator.
+func (s *Service) Read(ctx context.Context, r Read) (Result, error) {
+	return s.kindOf(r.Target).read(ctx, r)
+}
+
+// Write writes or deletes one key. Errors are those of errors.go and those of the coordinator.
+func (s *Service) Write(ctx context.Context, w Write) (Result, error) {
+	w.id = w.newID()
+	return s.kindOf(w.Target).write(ctx, w)
+}
+
+// Target is a key with one snapshot of the settings that apply to it. A request uses this snapshot to its end.
+type Target struct {
+	Bucket, Key string
+	Props       buckets.Properties
+	Ring        *ring.Ring // the one that reads use
+}
+
+// Scope returns the key as contexts and sessions name it.
+func (t Target) Scope() vclock.Scope {
+	return vclock.Scope{Cluster: t.Ring.Layout().ClusterID, Bucket: t.Bucket, Key: t.Key}
+}
+
+// Quorum is a number of replicas that a request asks for.
+type Quorum struct {
+	Count int // in the ring that reads use now
+	Word  int // the number, coordinator.Quorum or coordinator.All; the coordinator resolves a word for each live ring
+}
+
+// ReadOptions say how to read.
+type ReadOptions struct {
+	R       Quorum
+	PR      int
+	Sloppy  bool
+	Session *session.Session   // nil: none
+	Trace   *coordinator.Trace // nil: not recorded
+}
+
+// Read is a read of one key.
+type Read struct {
+	Target
+	ReadOptions
+}
+
+// WriteOptions say how to write.
+type WriteOptions struct {
+	W          Quorum
+	R          Quorum // of the read before the write, if the write needs one
+	DW         int    // a number, or coordinator.AsW
+	PW         int
+	Sloppy     bool
+	ReturnBody bool               // the result shows the values
+	Replace    bool               // the write replaces what a read of R replicas sees
+	TTL        time.Duration      // 0: the value never expires
+	Session    *session.Session   // nil: none
+	Trace      *coordinator.Trace // nil: not recorded
+}
+
+// Write is a write or delete of one key.
+type Write struct {
+	Target
+	WriteOptions
+	Value          []byte
+	ContentType    string
+	Expiry         int64 // Unix milliseconds; 0: TTL applies
+	Delete         bool
+	Context        vclock.Context
+	HasContext     bool   // the client sent Context
+	IdempotencyKey string // "": none
+	Conditions     Conditions
+
+	id vclock.WriteID
+}
+
+// expiry returns when the value expires, in Unix milliseconds, or 0 for never.
+func (w *Write) expiry(now func() time.Time) int64 {
+	if w.TTL > 0 && w.Expiry == 0 && !w.Delete {
+		return now().Add(w.TTL).UnixMilli()
+	}
+	return w.Expiry
+}

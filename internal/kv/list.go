@@ -1,0 +1,152 @@
+package kv
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/dunlindb/dunlin/coordinator"
+)
+
+const (
+	// MaxPageValues bounds the values of one page, in bytes. A page that reaches it ends early, and has a Next.
+	MaxPageValues = 8 << 20
+	listWorkers   = 16
+	// maxPatience is how long a listing in a session waits for replicas that the client has not asked for.
+	maxPatience = 2 * time.Second
+)
+
+// Listing asks for keys of a bucket, in byte order. Its Target has no Key.
+type Listing struct {
+	Target
+	ReadOptions
+	N             int // replicas of a key
+	Prefix, After string
+	Limit         int
+	Values        bool          // also read each key
+	Timeout       time.Duration // of the whole request
+}
+
+// Page is the answer to a Listing.
+type Page struct {
+	Keys   []string
+	Values []Result // one for each key, if the listing asked for values
+	Next   string   // the After of the next page; "": the listing is complete
+	// Degraded: too few primaries answered to list all that the session has seen.
+	Degraded bool
+}
+
+// lister gathers one page.
+type lister struct {
+	Listing
+	kind  kind
+	hears Quorum // primaries that list each partition: R or, in a session, perhaps more
+	room  int    // bytes left for values
+	page  Page
+}
+
+// List returns one page of keys. If ctx ends after some keys were found, these keys are the page, and its Next is set.
+// Errors are those of the coordinator.
+func (s *Service) List(ctx context.Context, q Listing) (Page, error) {
+	l := lister{Listing: q, kind: s.kindOf(q.Target), hears: listQuorum(q.Session, q.R, q.N), room: MaxPageValues, page: Page{Next: q.After}}
+	for {
+		done, err := l.addPart(ctx)
+		if err != nil && (l.page.Next == l.After || ctx.Err() == nil) {
+			return Page{}, err
+		}
+		if done || err != nil {
+			return l.page, nil
+		}
+	}
+}
+
+// addPart adds the next keys to the page, and reports whether the page is complete.
+func (l *lister) addPart(ctx context.Context) (done bool, err error) {
+	part, err := l.nextKeys(ctx)
+	if q, ok := errors.AsType[*coordinator.QuorumError](err); ok && l.hearsExtra() && (q.Kind == coordinator.Unavailable || q.Kind == coordinator.Timeout) {
+		l.hears, l.page.Degraded = l.R, true
+		part, err = l.nextKeys(ctx)
+	}
+	if err != nil {
+		return false, err
+	}
+	if !l.Values {
+		l.page.Keys = append(l.page.Keys, part.Keys...)
+	} else if full, err := l.addValues(ctx, part); full || err != nil {
+		return full, err
+	}
+	l.page.Next = part.Next
+	return part.Next == "" || len(l.page.Keys) >= l.Limit, nil
+}
+
+// hearsExtra reports whether the session makes the listing wait for primaries that the listing may do without.
+func (l *lister) hearsExtra() bool { return l.Sloppy && l.hears.Count > max(l.R.Count, l.PR) }
+
+func (l *lister) nextKeys(ctx context.Context) (coordinator.ListPage, error) {
+	req := coordinator.ListRequest{Bucket: l.Bucket, Prefix: l.Prefix, After: l.page.Next, Limit: l.Limit - len(l.page.Keys), R: l.hears.Word}
+	if l.PR > l.hears.Count { // only primaries list keys
+		req.R = l.PR
+	}
+	if l.Session != nil {
+		req.AtLeast = l.hears.Count
+	}
+	if l.hearsExtra() {
+		var cancel func()
+		ctx, cancel = context.WithTimeout(ctx, min(maxPatience, l.Timeout/2))
+		defer cancel()
+	}
+	return l.kind.keys(ctx, req)
+}
+
+// addValues reads the keys of part and adds them to the page. It reports whether the page's room ended before the listing did.
+func (l *lister) addValues(ctx context.Context, part coordinator.ListPage) (full bool, err error) {
+	left := len(part.Keys)
+	for keys := range slices.Chunk(part.Keys, listWorkers) {
+		results, errs := l.readAll(ctx, keys)
+		for i, key := range keys {
+			if errs[i] != nil {
+				return false, errs[i]
+			}
+			if results[i].Found() { // else the key was deleted, or expired, after it was listed
+				l.page.Keys = append(l.page.Keys, key)
+				l.page.Values = append(l.page.Values, results[i])
+			}
+			l.page.Next = key
+			for _, s := range results[i].Live {
+				l.room -= len(s.Value)
+			}
+			if left--; l.room <= 0 && (left > 0 || part.Next != "") {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
+
+// readAll reads the keys concurrently. It passes a panic of a reader on to its caller, who can recover from it.
+func (l *lister) readAll(ctx context.Context, keys []string) ([]Result, []error) {
+	results, errs := make([]Result, len(keys)), make([]error, len(keys))
+	panics := make(chan string, len(keys))
+	var wg sync.WaitGroup
+	for i, key := range keys {
+		wg.Go(func() {
+			defer func() {
+				if v := recover(); v != nil {
+					panics <- fmt.Sprintf("read of %q: %v\n%s", key, v, debug.Stack())
+				}
+			}()
+			r := Read{l.Target, l.ReadOptions}
+			r.Key = key
+			results[i], errs[i] = l.kind.read(ctx, r)
+		})
+	}
+	wg.Wait()
+	if len(panics) > 0 {
+		panic(<-panics)
+	}
+	return results, errs
+}

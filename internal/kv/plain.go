@@ -1,0 +1,188 @@
+package kv
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/session"
+	"github.com/dunlindb/dunlin/vclock"
+)
+
+// plain is the kind of bucket that holds opaque values, and keeps concurrent ones as siblings. Other kinds build on it.
+type plain struct {
+	coordinator   Coordinator
+	now           func() time.Time
+	lastWriteWins bool // set by the kind lastWriter; the floors below take the policy in this form
+}
+
+// view returns what a client sees of an object now.
+func (p *plain) view(o vclock.Object) View {
+	a := o.Answer(p.now().UnixMilli(), p.lastWriteWins)
+	return View{Answer: a, Version: versionOf(a)}
+}
+
+func (p *plain) keys(ctx context.Context, req coordinator.ListRequest) (coordinator.ListPage, error) {
+	req.LastWriteWins = p.lastWriteWins
+	return p.coordinator.List(ctx, req)
+}
+
+func (p *plain) read(ctx context.Context, r Read) (Result, error) {
+	req := coordinator.GetRequest{
+		Bucket: r.Bucket, Key: r.Key, R: r.R.Word, PR: r.PR, Sloppy: r.Sloppy, LastWriteWins: p.lastWriteWins, Trace: r.Trace,
+	}
+	req.Seen, req.Hears = seenOf(r.Session, r.Target)
+	got, err := p.coordinator.Get(ctx, req)
+	if err != nil {
+		return Result{}, err
+	}
+	res := Result{View: p.view(got.Object), Acks: got.Acks, N: got.N, Degraded: got.Degraded}
+	res.Token = r.tokenOf(res.View)
+	if r.Session != nil {
+		res.Seen = session.Answer{
+			Key: session.KeyOf(r.Scope()), Object: got.Object, Late: got.Late, Read: true, Degraded: got.Degraded, LastWriteWins: p.lastWriteWins,
+		}
+	}
+	return res, nil
+}
+
+// replaceTries bounds the attempts of a write with Replace. Between its read and its write, other clients may fill the key with
+// siblings.
+const replaceTries = 5
+
+func (p *plain) write(ctx context.Context, w Write) (Result, error) {
+	sent, mayRead := w.Context, w.mayReadContext()
+	put, err := p.put(ctx, &w)
+	if err != nil {
+		return Result{}, err
+	}
+	exact := !w.Delete || !w.Context.IsZero() // the coordinator reads the context of a delete that has none
+	if put.Repeated {
+		exact = !mayRead // nobody knows what the first attempt has read
+		w.Context = sent // this attempt has not replaced what it read
+	}
+	res := p.written(&w, put)
+	if w.ReturnBody && !w.Delete {
+		res.Token = w.tokenOf(res.View)
+		return res, nil
+	}
+	next, all := seenBy(res.Answer, w.Context, w.id, exact)
+	res.Token = next.Token(w.Scope())
+	if !all {
+		res.Version = "" // it would name the unseen values, too
+	}
+	return res, nil
+}
+
+// written returns the result of an acknowledged write, without a token.
+func (p *plain) written(w *Write, put coordinator.PutResult) Result {
+	res := Result{
+		View: p.view(put.Object), Acks: put.Acks, N: put.N, Coordinator: put.Coordinator,
+		Repeated: put.Repeated && w.IdempotencyKey != "", // the coordinator also calls a delete of nothing repeated
+	}
+	if w.Session != nil {
+		res.Seen = session.Answer{Key: session.KeyOf(w.Scope()), Object: w.learned(put.Object), Late: put.Late, LastWriteWins: p.lastWriteWins}
+	}
+	return res
+}
+
+// put reads first if the write needs it, and then hands the write to the coordinator.
+func (p *plain) put(ctx context.Context, w *Write) (coordinator.PutResult, error) {
+	for try := 1; ; try++ {
+		found, err := p.readFirst(ctx, w)
+		if err != nil {
+			return coordinator.PutResult{}, err
+		}
+		req := p.putRequest(w)
+		req.Found = found
+		res, err := p.coordinator.Put(ctx, req)
+		switch {
+		case err == nil:
+			return res, nil
+		case !w.Replace || !errors.Is(err, vclock.ErrSiblings) || try == replaceTries:
+			return res, p.countSiblings(ctx, w, err)
+		}
+	}
+}
+
+func (p *plain) putRequest(w *Write) coordinator.PutRequest {
+	return coordinator.PutRequest{
+		Bucket: w.Bucket, Key: w.Key,
+		Write: vclock.Write{
+			Value: w.Value, ContentType: w.ContentType, Expiry: w.expiry(p.now), Deleted: w.Delete, ID: w.id,
+			Context: w.Context, LastWriteWins: p.lastWriteWins,
+		},
+		HasContext: w.HasContext,
+		W:          w.W.Word, DW: w.DW, PW: w.PW, R: w.R.Word, Sloppy: w.Sloppy,
+		ReturnBody: w.ReturnBody,
+		Trace:      w.Trace,
+	}
+}
+
+// readRequest returns the read that precedes a write, in the write's session.
+func (p *plain) readRequest(w *Write) coordinator.GetRequest {
+	req := coordinator.GetRequest{Bucket: w.Bucket, Key: w.Key, R: w.R.Word, Sloppy: w.Sloppy, LastWriteWins: p.lastWriteWins}
+	req.Seen, req.Hears = seenOf(w.Session, w.Target)
+	return req
+}
+
+// applied reports whether o shows an earlier attempt of the write. It fails if another request had the same Idempotency-Key.
+func (p *plain) applied(w *Write, o vclock.Object) (bool, error) {
+	return vclock.Write{ID: w.id, LastWriteWins: p.lastWriteWins}.AppliedTo(o, p.now().Add(-vclock.RetryWindow).UnixMilli())
+}
+
+// mayReadContext reports whether a node may read a context for the write, in place of the client's or in addition to it.
+func (w *Write) mayReadContext() bool {
+	return w.Replace && !w.Delete || !w.HasContext && (w.Delete || w.Conditions.Match != nil)
+}
+
+// readFirst reads R replicas before a write that has conditions or replaces what is there. It checks the conditions, and adds what
+// the write replaces to w.Context. If the read shows an earlier attempt of the write, readFirst returns the read instead.
+func (p *plain) readFirst(ctx context.Context, w *Write) (found *coordinator.GetResult, err error) {
+	c, replace := w.Conditions, w.Replace && !w.Delete
+	blind := w.Session != nil && w.Delete && !w.HasContext // the coordinator's own read would ignore the session
+	if !c.Given() && !replace && !blind {
+		return nil, nil
+	}
+	got, err := p.coordinator.Get(ctx, p.readRequest(w))
+	if q, ok := errors.AsType[*coordinator.QuorumError](err); ok && q.Damaged && !c.Given() {
+		return nil, nil // nobody knows what there is to replace
+	}
+	switch {
+	case err != nil:
+		return nil, &ReadError{err}
+	case w.Session != nil && got.Degraded:
+		return nil, ErrSessionUnsure
+	case blind && !c.Given() && got.Object.IsZero():
+		return nil, nil
+	}
+	applied, err := p.applied(w, got.Object)
+	if err != nil {
+		return nil, err
+	}
+	if applied { // the conditions held for the earlier attempt
+		return new(got), nil
+	}
+	v := p.view(got.Object)
+	if err := c.check(v, got); err != nil {
+		return nil, err
+	}
+	named := c.Match != nil && !c.Match.Any // a client that names the version has seen it
+	if replace || !w.HasContext && (named || w.Delete) {
+		w.Context, w.HasContext = union(w.Context, v.Context), true // without a context, the coordinator of a delete would read again
+	}
+	return nil, nil
+}
+
+// countSiblings makes a *ConflictError of a refusal that the key's siblings caused. It returns other errors as they are.
+func (p *plain) countSiblings(ctx context.Context, w *Write, err error) error {
+	if !errors.Is(err, vclock.ErrSiblings) && !errors.Is(err, vclock.ErrBytes) && !errors.Is(err, vclock.ErrClock) && !errors.Is(err, vclock.ErrIDReused) {
+		return err
+	}
+	conflict := &ConflictError{Err: err}
+	if res, err := p.read(ctx, Read{w.Target, ReadOptions{R: w.R, Sloppy: w.Sloppy}}); err == nil {
+		conflict.Siblings = len(res.Live)
+	}
+	return conflict
+}

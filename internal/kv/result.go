@@ -1,0 +1,58 @@
+package kv
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+
+	"github.com/dunlindb/dunlin/internal/session"
+	"github.com/dunlindb/dunlin/ring"
+	"github.com/dunlindb/dunlin/vclock"
+)
+
+// View is a key as a client sees it.
+type View struct {
+	vclock.Answer
+	// Version names the values that are shown. It is empty after a write beside values that the client has not seen.
+	Version string
+}
+
+// Result is the answer to a read, or to an acknowledged write. After a write, the siblings have values only with ReturnBody.
+type Result struct {
+	View
+	// Token is the context for the client's next write. It is empty if there is none.
+	Token   string
+	Acks, N int
+	// Degraded: a read heard fewer replicas than it asked for, because the others are down.
+	Degraded bool
+	// Coordinator conducted the write. It is zero for a read.
+	Coordinator ring.NodeID
+	// Repeated: an earlier attempt with the same Idempotency-Key had been applied.
+	Repeated bool
+	// Seen is what the request's session learns, if the request has one.
+	Seen session.Answer
+}
+
+// versionOf hashes the dots of an answer. A dot never names two values.
+func versionOf(a vclock.Answer) string {
+	b := make([]byte, 0, 128) // enough for two siblings
+	for _, group := range [][]vclock.Sibling{a.Live, a.Deleted} {
+		for _, s := range group {
+			b = append(b, s.Dot.Actor.Node[:]...)
+			b = binary.BigEndian.AppendUint64(b, s.Dot.Actor.Birth.Millis)
+			b = binary.BigEndian.AppendUint64(b, s.Dot.Actor.Birth.Rand)
+			b = binary.BigEndian.AppendUint64(b, s.Dot.Counter)
+		}
+		b = append(b, 0)
+	}
+	sum := sha256.Sum256(b)
+	return string(hex.AppendEncode(make([]byte, 0, 24), sum[:12]))
+}
+
+// tokenOf returns the token that covers all of a view, or "" if the key was never written.
+func (t Target) tokenOf(v View) string {
+	if v.Context.IsZero() {
+		return ""
+	}
+	return v.Context.Token(t.Scope())
+}
