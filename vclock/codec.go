@@ -69,13 +69,18 @@ func decodeVector(d *wire.Decoder, limit int, room VersionVector) VersionVector 
 		if d.Err() != nil {
 			return nil
 		}
-		if dot.Counter == 0 || dot.Actor.IsZero() || len(v) > 0 && v[len(v)-1].Actor.Compare(dot.Actor) >= 0 {
+		if !v.mayEndWith(dot) {
 			d.Fail("version vector out of order")
 			return nil
 		}
 		v = append(v, dot)
 	}
 	return v
+}
+
+// mayEndWith reports whether v with d appended is a valid vector.
+func (v VersionVector) mayEndWith(d Dot) bool {
+	return d.Counter != 0 && !d.Actor.IsZero() && (len(v) == 0 || v[len(v)-1].Actor.Compare(d.Actor) < 0)
 }
 
 // Encode appends the object to e. A sibling's dot is written as its actor's place in the context, since the

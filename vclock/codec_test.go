@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -95,10 +96,11 @@ func FuzzParseToken(f *testing.F) {
 	s := Scope{Bucket: "b", Key: "k"}
 	token := golden().Answer(0, false).Context.Token(s)
 	f.Add(token)
+	f.Add(keyedHistory(20, 1).read().PackedToken(s))
 	f.Add(token[:76] + "\r\n" + token[76:])
 	unwrap := strings.NewReplacer("\r", "", "\n", "")
 	f.Fuzz(func(t *testing.T, token string) {
-		if c, err := ParseToken(token, s); err == nil && c.Token(s) != unwrap.Replace(token) {
+		if c, err := ParseToken(token, s); err == nil && !slices.Contains([]string{c.Token(s), c.PackedToken(s)}, unwrap.Replace(token)) {
 			t.Fatalf("%q is not the token of what it parses to", token)
 		}
 	})

@@ -35,7 +35,8 @@ var (
 )
 
 const (
-	tokenVersion = 1
+	plainToken  = 1 // the vector as in an object
+	packedToken = 2 // the vector by packVector
 	// MaxToken is the length of the longest token that ParseToken looks at, in bytes.
 	MaxToken      = 48 << 10
 	maxTokenClock = 4096
@@ -54,14 +55,28 @@ func (s Scope) hash() [16]byte {
 	return [16]byte(sum[:16])
 }
 
-// Token renders the context as the opaque text that clients carry.
-func (c Context) Token(s Scope) string {
+// Token renders the context as opaque text that every release reads.
+func (c Context) Token(s Scope) string { return c.token(s, plainToken) }
+
+// PackedToken is Token with a long vector in less than half the room. Release 0.2 and earlier ones cannot read that form.
+func (c Context) PackedToken(s Scope) string {
+	if len(c.Vector) <= plainEntries {
+		return c.Token(s)
+	}
+	return c.token(s, packedToken)
+}
+
+func (c Context) token(s Scope, version byte) string {
 	e := wire.NewEncoder()
 	defer e.Free()
 	scope := s.hash()
 	e.Array(4)
 	e.Raw(scope[:])
-	encodeVector(e, c.Vector)
+	if version == packedToken {
+		e.Raw(packVector(c.Vector))
+	} else {
+		encodeVector(e, c.Vector)
+	}
 	e.Uint(uint64(c.Stamp))
 	e.Array(2 * len(c.IDs))
 	for i := range c.IDs {
@@ -69,19 +84,19 @@ func (c Context) Token(s Scope) string {
 		e.Raw(c.IDs[i].Body[:])
 	}
 	out, text := make([]byte, 5, 256), make([]byte, 0, 384) // enough for most
-	out[0] = tokenVersion
+	out[0] = version
 	out = append(out, e.Bytes()...)
 	binary.BigEndian.PutUint32(out[1:5], crc32.Checksum(out[5:], castagnoli))
 	return string(base64.RawURLEncoding.AppendEncode(text, out))
 }
 
-// ParseToken reads a token that was given out for the same key of the same cluster. It may have been wrapped into lines.
+// ParseToken reads a token of either form that was given out for the same key of the same cluster. It may have been wrapped into lines.
 func ParseToken(token string, s Scope) (Context, error) {
 	if len(token) > MaxToken {
 		return Context{}, ErrToken
 	}
 	b, err := base64.RawURLEncoding.Strict().DecodeString(token)
-	if err != nil || len(b) < 5 || b[0] != tokenVersion ||
+	if err != nil || len(b) < 5 || b[0] != plainToken && b[0] != packedToken ||
 		binary.BigEndian.Uint32(b[1:5]) != crc32.Checksum(b[5:], castagnoli) {
 		return Context{}, ErrToken
 	}
@@ -90,7 +105,13 @@ func ParseToken(token string, s Scope) (Context, error) {
 	var c Context
 	d.ArrayOf(4)
 	d.Fixed(scope[:])
-	c.Vector = decodeVector(d, maxTokenClock, nil)
+	if b[0] == plainToken {
+		c.Vector = decodeVector(d, maxTokenClock, nil)
+	} else if v, ok := unpackVector(d.Raw(MaxToken), maxTokenClock); ok {
+		c.Vector = v
+	} else {
+		d.Fail("packed version vector")
+	}
 	c.Stamp = Stamp(d.Uint())
 	n := d.Array(2 * maxTokenIDs)
 	for i := 0; i+1 < n; i += 2 {

@@ -1,0 +1,118 @@
+package vclock
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+)
+
+const (
+	// A short context names the requests of the latest shortSiblings siblings, and the latest shortNotes replaced requests.
+	shortSiblings = 12
+	shortNotes    = 4
+	// shortVector is the size of the packed vector of a short context, in bytes. It has room for all requests of a key
+	// (Limits.Requests) and about 25 births.
+	shortVector = 1300
+	// plainEntries is the length up to which PackedToken leaves a vector unpacked.
+	plainEntries = 8
+	// packedEntry is the usual size of a packed entry, in bytes.
+	packedEntry = 16
+)
+
+// Short returns the part of c that a client carries. The object o is the state of the key that c was taken from.
+//
+// The result covers the same siblings of o as c does. It names only the latest requests.
+// If the vector is too long for a header, its oldest entries without a sibling are left out. A write with the result then
+// replaces less on a replica that still holds a value of such an entry, until that replica merges a newer copy.
+func (c Context) Short(o Object) Context {
+	if len(c.IDs) > shortNotes {
+		c.IDs = o.recentIDs(c.IDs)
+	}
+	if len(c.Vector) > plainEntries {
+		c.Vector = o.recentEntries(c.Vector)
+	}
+	return c
+}
+
+// recentIDs returns those of ids that belong to one of the latest siblings or notes.
+func (o Object) recentIDs(ids []WriteID) []WriteID {
+	notes := slices.SortedStableFunc(slices.Values(o.Retired), func(x, y Retired) int { return cmp.Compare(y.At, x.At) })
+	notes = notes[:min(len(notes), shortNotes)]
+	siblings := slices.DeleteFunc(slices.Clone(o.Siblings), func(s Sibling) bool { return !slices.Contains(ids, s.ID) })
+	slices.SortStableFunc(siblings, func(x, y Sibling) int { return cmp.Compare(y.Stamp, x.Stamp) })
+	siblings = siblings[:min(len(siblings), shortSiblings)]
+	return slices.DeleteFunc(slices.Clone(ids), func(id WriteID) bool {
+		return !slices.ContainsFunc(notes, func(r Retired) bool { return r.ID == id }) &&
+			!slices.ContainsFunc(siblings, func(s Sibling) bool { return s.ID == id })
+	})
+}
+
+// recentEntries removes entries without a sibling from v, the oldest birth first, until its packed form fits. The births of
+// requests are older than all births of nodes.
+func (o Object) recentEntries(v VersionVector) VersionVector {
+	excess := len(packVector(v)) - shortVector
+	if excess <= 0 {
+		return v
+	}
+	spare := slices.DeleteFunc(slices.Clone(v), func(d Dot) bool {
+		return slices.ContainsFunc(o.Siblings, func(s Sibling) bool { return s.Dot.Actor == d.Actor })
+	})
+	slices.SortStableFunc(spare, func(x, y Dot) int { return cmp.Compare(x.Actor.Birth.Millis, y.Actor.Birth.Millis) })
+	v = slices.Clone(v)
+	for ; excess > 0 && len(spare) > 0; excess = len(packVector(v)) - shortVector {
+		n := min(len(spare), 1+excess/(2*packedEntry))
+		v = slices.DeleteFunc(v, func(d Dot) bool { return slices.Contains(spare[:n], d) })
+		spare = spare[n:]
+	}
+	return v
+}
+
+// packVector writes each node once: its 16 bytes, the number of its entries, and the entries. An entry is the distance of
+// its birth from the previous one, the birth's 8 random bytes, and the distance of its counter from the previous one.
+// Numbers are varints. An entry of a request takes about 14 bytes, where encodeVector needs 37.
+func packVector(v VersionVector) []byte {
+	b := make([]byte, 0, 64+packedEntry*len(v))
+	for len(v) > 0 {
+		n := 1
+		for n < len(v) && v[n].Actor.Node == v[0].Actor.Node {
+			n++
+		}
+		b = binary.AppendUvarint(append(b, v[0].Actor.Node[:]...), uint64(n))
+		var last Dot
+		for _, d := range v[:n] {
+			b = binary.AppendUvarint(b, d.Actor.Birth.Millis-last.Actor.Birth.Millis)
+			b = binary.BigEndian.AppendUint64(b, d.Actor.Birth.Rand)
+			b = binary.AppendVarint(b, int64(d.Counter-last.Counter))
+			last = d
+		}
+		v = v[n:]
+	}
+	return b
+}
+
+// unpackVector reads the result of packVector. It reports false if b is no valid vector of at most limit entries.
+func unpackVector(b []byte, limit int) (v VersionVector, ok bool) {
+	for len(b) > 0 {
+		var d Dot
+		b = b[copy(d.Actor.Node[:], b):]
+		entries, n := binary.Uvarint(b)
+		if n <= 0 || entries == 0 || entries > uint64(limit-len(v)) {
+			return nil, false
+		}
+		b = b[n:]
+		for range entries {
+			millis, n := binary.Uvarint(b)
+			if n <= 0 || len(b) < n+8 {
+				return nil, false
+			}
+			counter, m := binary.Varint(b[n+8:])
+			d.Actor.Birth = Birth{Millis: d.Actor.Birth.Millis + millis, Rand: binary.BigEndian.Uint64(b[n:])}
+			d.Counter += uint64(counter)
+			if m <= 0 || !v.mayEndWith(d) {
+				return nil, false
+			}
+			v, b = append(v, d), b[n+8+m:]
+		}
+	}
+	return v, true
+}
