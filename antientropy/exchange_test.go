@@ -9,11 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -495,15 +495,15 @@ func TestRefusals(t *testing.T) {
 		for i, c := range []struct {
 			endpoint string
 			body     []byte
-			code     Code
+			code     peer.Code
 		}{
-			{EndpointRoots, roots.encode(), CodeEpoch}, {EndpointRoots, short.encode(), CodeBadRequest},
+			{EndpointRoots, roots.encode(), peer.CodeEpoch}, {EndpointRoots, short.encode(), CodeBadRequest},
 			{EndpointLeaves, leaves.encode(), CodeNotOurs}, {EndpointKeys, keys.encode(), CodeNotOurs},
 			{EndpointObjects, fetch.encode(), CodeNotOurs}, {EndpointObjects, push.encode(), CodeNotOurs},
 			{EndpointRoots, []byte{1}, CodeBadRequest}, {EndpointObjects, nil, CodeBadRequest},
 		} {
 			_, err := w.nodes[1].s.Handlers()[c.endpoint](t.Context(), w.nodes[0].id, c.body)
-			if r := (*refusal)(nil); !errors.As(err, &r) || r.code != c.code {
+			if peer.CodeOf(err) != c.code {
 				t.Errorf("%d: %v, want code %d", i, err, c.code)
 			}
 		}

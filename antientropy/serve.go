@@ -3,16 +3,14 @@ package antientropy
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 )
-
-// Handler answers a request of another node.
-type Handler func(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error)
 
 const (
 	// keysBytes bounds the key lists of one answer.
@@ -24,8 +22,8 @@ const (
 )
 
 // Handlers are what this node serves to its peers, by endpoint. They work from New on, whether started or not.
-func (s *Syncer) Handlers() map[string]Handler {
-	return map[string]Handler{
+func (s *Syncer) Handlers() map[string]peer.Handler {
+	return map[string]peer.Handler{
 		EndpointRoots: s.serveRoots, EndpointLeaves: s.serveLeaves, EndpointKeys: s.serveKeys, EndpointObjects: s.serveObjects,
 		EndpointPart: s.servePart,
 	}
@@ -38,21 +36,21 @@ func (s *Syncer) meet(ctx context.Context, from ring.NodeID, epoch uint64, settl
 	e := s.deps.View.Epochs()
 	if e == nil || e.Newest().Epoch() < epoch {
 		if err := s.deps.View.Learn(ctx, from, epoch); err != nil {
-			return nil, &refusal{CodeEpoch, "the epoch of the layout is not known here", err}
+			return nil, peer.WithCode(peer.CodeEpoch, fmt.Errorf("the epoch of the layout is not known here: %w", err))
 		}
 		e = s.deps.View.Epochs()
 	}
 	if settled && e != nil && e.Newest().Epoch() == epoch && !e.FullySettled() {
 		if err := s.deps.View.Settle(ctx, from, epoch); err != nil {
-			return nil, &refusal{CodeEpoch, "the epoch of the layout has not settled here", err}
+			return nil, peer.WithCode(peer.CodeEpoch, fmt.Errorf("the epoch of the layout has not settled here: %w", err))
 		}
 		e = s.deps.View.Epochs()
 	}
 	if e == nil || e.Newest().Epoch() != epoch {
-		return nil, refuse(CodeEpoch, "the request was made for another epoch of the layout")
+		return nil, peer.Refuse(peer.CodeEpoch, "the request was made for another epoch of the layout")
 	}
 	if _, ok := e.Member(from); !ok || e.Removed(from) {
-		return nil, refuse(CodeNotOurs, "the sender is no member of the layout")
+		return nil, peer.Refuse(CodeNotOurs, "the sender is no member of the layout")
 	}
 	if err := s.numberedAs(e); err != nil {
 		return nil, err
@@ -67,7 +65,7 @@ func (s *Syncer) meet(ctx context.Context, from ring.NodeID, epoch uint64, settl
 // is enough to ask at the end.
 func (s *Syncer) numberedAs(e *ring.Epochs) error {
 	if e.Partitions() != e.Q()*(1+s.deps.Local.Numbered()) {
-		return refuse(CodeEpoch, "this node numbers partitions otherwise than the epoch of the request")
+		return peer.Refuse(peer.CodeEpoch, "this node numbers partitions otherwise than the epoch of the request")
 	}
 	return nil
 }
@@ -76,7 +74,7 @@ func (s *Syncer) numberedAs(e *ring.Epochs) error {
 // partitions may have been dropped.
 func (s *Syncer) stillAs(e *ring.Epochs) error {
 	if now := s.deps.View.Epochs(); now == nil || now.At(e.Base().Epoch()) == nil {
-		return refuse(CodeEpoch, "an epoch of the layout has ended here meanwhile")
+		return peer.Refuse(peer.CodeEpoch, "an epoch of the layout has ended here meanwhile")
 	}
 	return s.numberedAs(e)
 }
@@ -91,7 +89,7 @@ func (s *Syncer) shared(e *ring.Epochs, peer ring.NodeID) []int {
 	return filter(e.Partitions(), func(p int) bool { return s.shares(e, p, peer) })
 }
 
-var errNotOurs = refuse(CodeNotOurs, "the nodes do not both hold the partition")
+var errNotOurs = peer.Refuse(CodeNotOurs, "the nodes do not both hold the partition")
 
 func (s *Syncer) serveRoots(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	m, err := decodeRootsRequest(body)
@@ -103,11 +101,11 @@ func (s *Syncer) serveRoots(ctx context.Context, from ring.NodeID, body []byte) 
 		return nil, err
 	}
 	if !m.asked.fits(e.Partitions()) {
-		return nil, refuse(CodeBadRequest, "the roots are of another number of partitions")
+		return nil, peer.Refuse(CodeBadRequest, "the roots are of another number of partitions")
 	}
 	asked := m.asked.places(e.Partitions())
 	if len(asked) != len(m.roots)/16 {
-		return nil, refuse(CodeBadRequest, "not one root for each partition")
+		return nil, peer.Refuse(CodeBadRequest, "not one root for each partition")
 	}
 	reply := rootsReply{flags: make([]byte, len(asked))}
 	for i, p := range asked {
@@ -233,7 +231,7 @@ func (s *Syncer) serveObjects(ctx context.Context, from ring.NodeID, body []byte
 // afford waits until the budget allows for another message, unless that takes too long.
 func (s *Syncer) afford(ctx context.Context) error {
 	if s.pace.debt() > longestWait {
-		return refuse(CodeBusy, "the budget for exchanges is spent")
+		return peer.Refuse(CodeBusy, "the budget for exchanges is spent")
 	}
 	return s.pace.wait(ctx)
 }

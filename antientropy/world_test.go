@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -272,7 +272,7 @@ func (n *testNode) deliver(ctx context.Context, target *testNode, c call) ([]byt
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}
-		if e := (*refusal)(nil); errors.As(r.err, &e) {
+		if e := (*peer.Error)(nil); errors.As(r.err, &e) {
 			return nil, &remoteError{r.err.Error(), e.Code()}
 		}
 		return r.b, r.err

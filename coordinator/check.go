@@ -33,7 +33,7 @@ func (c *Coordinator) readUnlessSame(ctx context.Context, r *ring.Ring, k replic
 		return answerOf(got), err
 	}
 	m := readMessage{epoch: r.Epoch(), bucket: k.Bucket, key: k.Key, mode: readUnless, digest: known}
-	b, err := c.call(ctx, id, EndpointRead, m.encode())
+	b, err := c.peers.Call(ctx, id, EndpointRead, m.encode())
 	if err != nil {
 		return answer{}, err
 	}
@@ -80,8 +80,8 @@ func (c *Coordinator) check(ctx context.Context, read finishedRead) (out stalene
 		known = read.merged.Digest(k.Bucket, k.Key)
 	}
 	var missed []vclock.Sibling
-	for _, id := range c.nearest(e, r.Primaries(k.Partition)) {
-		if !c.up(e, id) {
+	for _, id := range c.peers.Nearest(e, r.Primaries(k.Partition)) {
+		if !c.peers.Up(e, id) {
 			continue
 		}
 		asked := time.Now()
@@ -151,7 +151,7 @@ func (c *Coordinator) answered(ctx context.Context, r *ring.Ring, k replica.Key,
 		a := answeredReply{}
 		if id == c.deps.Self {
 			a.age, a.w, a.known = c.samples.age(s.Dot, s.Stamp, c.now())
-		} else if b, failed := c.call(ctx, id, EndpointAnswered, encodeAnswered(s.Dot, s.Stamp)); failed != nil {
+		} else if b, failed := c.peers.Call(ctx, id, EndpointAnswered, encodeAnswered(s.Dot, s.Stamp)); failed != nil {
 			err = failed
 		} else if failed := a.decode(b); failed != nil {
 			err = failed

@@ -6,10 +6,10 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -74,25 +74,12 @@ type Hints interface {
 	Get(k replica.Key) (c replica.Copy, found bool, err error)
 }
 
-// Caller sends a request to another node and returns its answer. Its errors may tell more by the methods
-// NotSent() bool (certainly no byte of the request left), Overloaded() bool, and Code() uint16 (the Code of an
-// error that the other node's handler returned).
-type Caller interface {
-	Call(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error)
-	// CallAsync is Call for who does not wait. done is called once, perhaps before CallAsync returns, and must not block.
-	// The call ends after the limit at the latest, or a little later, or when it is cancelled, which may be done at any time.
-	CallAsync(to ring.NodeID, endpoint string, body []byte, limit time.Duration, done func([]byte, error)) (cancel func())
-}
-
 // View is who owns what and who answers now.
 type View interface {
-	// Epochs is one snapshot of the live epochs, nil while there is no layout.
-	Epochs() *ring.Epochs
+	peer.View
 	// Begin is Epochs for an operation that mints or sends a write. Done is called once, when nothing of the operation
 	// can be stored or sent any more: a change of members waits for it.
 	Begin() (e *ring.Epochs, done func())
-	// Learn returns nil once this node knows the epoch or a later one, which it asks of another node.
-	Learn(ctx context.Context, from ring.NodeID, epoch uint64) error
 	// HeardBy asks a member, which may be this node, for the newest epoch that it knows to be decided.
 	HeardBy(ctx context.Context, member ring.NodeID) (uint64, error)
 	// Alive reports whether a node answers.
@@ -114,7 +101,7 @@ type Deps struct {
 	Self     ring.NodeID
 	Local    Local
 	Hints    Hints // nil: no fallback stands in for a primary that is down
-	Peers    Caller
+	Peers    peer.Caller
 	View     View
 	Log      *slog.Logger
 	Registry prometheus.Registerer // nil: metrics are kept but not published

@@ -7,19 +7,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 )
 
-const (
-	// epochTries bounds how often a request is tried with a newer snapshot of the epochs.
-	epochTries = 3
-	// learnTimeout bounds the wait for one. A node that refuses what this node asks by its epoch knows more than this
-	// node, so that it comes soon or there is something wrong.
-	learnTimeout = time.Second
-	learnPoll    = 20 * time.Millisecond
-)
+// epochTries bounds how often a request is tried with a newer snapshot of the epochs.
+const epochTries = 3
 
 func notReady() error {
 	return &QuorumError{Kind: NotReady, Outcome: None, Reason: "this node does not know the cluster's layout yet"}
@@ -79,25 +73,6 @@ func (o *operation) release() {
 	}
 }
 
-// groupRings are the live rings in which a partition has different primaries: what is a quorum in one of two rings with
-// the same is one in the other.
-func groupRings(e *ring.Epochs, p int) []*ring.Ring {
-	if !e.Changing() {
-		return e.Rings()
-	}
-	var out []*ring.Ring
-next:
-	for _, r := range e.Rings() {
-		for _, have := range out {
-			if sameNodes(have.Primaries(p), r.Primaries(p)) {
-				continue next
-			}
-		}
-		out = append(out, r)
-	}
-	return out
-}
-
 // fallbacks are the nodes that may stand in for primaries of partition p in a ring, or may have done so: the rest of its walk, and then the
 // members of other epochs. One whose join was taken back has hints until it has handed them over.
 func fallbacks(e *ring.Epochs, r *ring.Ring, p int) []ring.NodeID {
@@ -129,15 +104,11 @@ func stays(e *ring.Epochs, id ring.NodeID) bool {
 	return is
 }
 
-func sameNodes(a, b []ring.NodeID) bool {
-	return len(a) == len(b) && !slices.ContainsFunc(a, func(id ring.NodeID) bool { return !slices.Contains(b, id) })
-}
-
 // newCore is the core of a write to partition p.
 func newCore(e *ring.Epochs, p int, req PutRequest) *putCore {
 	var buf [4][]ring.NodeID
 	groups := buf[:0]
-	for _, r := range groupRings(e, p) {
+	for _, r := range peer.QuorumRings(e, p) {
 		groups = append(groups, r.Primaries(p))
 	}
 	return newPutCore(putGoal{req.W, req.DW, req.PW}, groups...)
@@ -157,65 +128,7 @@ func refuser(err error) (id ring.NodeID, refused bool) {
 	return id, false
 }
 
-// newer waits until this node knows more of the epochs than e, as a node that refused a request made by e does.
-func (c *Coordinator) newer(ctx context.Context, from ring.NodeID, e *ring.Epochs) bool {
-	if c.movedOn(e) {
-		return true
-	}
-	ctx, cancel := context.WithTimeout(ctx, learnTimeout)
-	defer cancel()
-	if from != c.deps.Self {
-		c.work.Go(func() {
-			if err := c.deps.View.Learn(ctx, from, e.Newest().Epoch()+1); err != nil {
-				c.log.Debug("a newer epoch is not learnt", "peer", c.name(e)(from), "err", err)
-			}
-		})
-	}
-	// That an older epoch has ended, or is not read by any more, comes by gossip.
-	tick := time.NewTicker(learnPoll)
-	defer tick.Stop()
-	for !c.movedOn(e) {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return c.movedOn(e)
-		}
-	}
-	return true
-}
-
-// movedOn reports whether requests go by other epochs now than by e.
-func (c *Coordinator) movedOn(e *ring.Epochs) bool {
-	now := c.deps.View.Epochs()
-	return now != nil && (now.Newest().Epoch() != e.Newest().Epoch() || now.Base().Epoch() != e.Base().Epoch() ||
-		now.Reading().Epoch() != e.Reading().Epoch())
-}
-
-func refusal(text string) error { return &codedError{CodeEpoch, text} }
-
-var (
-	errOtherEpoch = refusal("the request was made for another epoch of the layout")
-	errNoPrimary  = refusal("this node is no primary of the key")
-)
-
-// knows reports whether an epoch, or a later one, is known here.
-func (c *Coordinator) knows(epoch uint64) bool {
-	e := c.deps.View.Epochs()
-	return e != nil && e.Newest().Epoch() >= epoch
-}
-
-// known returns the epochs once this node knows the one that another node's request was made for, or a later one.
-func (c *Coordinator) known(ctx context.Context, from ring.NodeID, epoch uint64) (*ring.Epochs, error) {
-	if !c.knows(epoch) {
-		if err := c.deps.View.Learn(ctx, from, epoch); err != nil {
-			return nil, refusal(err.Error())
-		}
-		if !c.knows(epoch) {
-			return nil, refusal("this node does not know the cluster's layout yet")
-		}
-	}
-	return c.deps.View.Epochs(), nil
-}
+var errNoPrimary = peer.Refuse(peer.CodeEpoch, "this node is no primary of the key")
 
 // readable returns the ring that a read of another node goes by, of which this node knows the epoch. Of an epoch that has
 // ended here, or of which there are newer writes alone, nothing is read: what the node held in it may be dropped.
@@ -223,7 +136,7 @@ func readable(e *ring.Epochs, from ring.NodeID, epoch uint64) (*ring.Ring, error
 	if r := e.At(epoch); r != nil && mayRead(e, from, epoch) {
 		return r, nil
 	}
-	return nil, errOtherEpoch
+	return nil, peer.ErrOtherEpoch
 }
 
 // mayRead reports whether another node may read by a live epoch. From the moment that this node reads by a later epoch, others
@@ -240,34 +153,25 @@ func mayRead(e *ring.Epochs, from ring.NodeID, epoch uint64) bool {
 	})
 }
 
-// stillLive returns nil if the epoch lives here still: what was read meanwhile was there to be read.
-func (c *Coordinator) stillLive(epoch uint64) error {
-	if e := c.deps.View.Epochs(); e == nil || e.At(epoch) == nil {
-		return errOtherEpoch
-	}
-	return nil
-}
-
 // writable returns the key of a write by an epoch that is known here, in which node must hold the partition. Once an
 // epoch has settled here, what began by an older one is refused: copies for new owners are made without it.
 func writable(e *ring.Epochs, m *mergeMessage, node ring.NodeID) (replica.Key, error) {
 	k := replica.Key{Partition: e.Partition(m.bucket, m.key), Bucket: m.bucket, Key: m.key}
 	switch {
 	case m.heal && (e.At(m.epoch) == nil || !e.At(m.epoch).IsPrimary(k.Partition, node)):
-		return replica.Key{}, errOtherEpoch // it speaks of what the primaries of that epoch held
+		return replica.Key{}, peer.ErrOtherEpoch // it speaks of what the primaries of that epoch held
 	case !m.heal && m.epoch < e.Settled():
-		return replica.Key{}, errOtherEpoch
+		return replica.Key{}, peer.ErrOtherEpoch
 	case !e.Holds(k.Partition, node):
 		return replica.Key{}, errNoPrimary
 	}
 	return k, nil
 }
 
-// stillWritable returns nil if what was stored meanwhile was stored before a newer epoch settled here, so that it may be
-// acknowledged.
+// stillWritable returns nil if a merge that was just stored may be acknowledged. A healing merge is no part of a write.
 func (c *Coordinator) stillWritable(heal bool, epoch uint64) error {
-	if e := c.deps.View.Epochs(); !heal && (e == nil || epoch < e.Settled()) {
-		return errOtherEpoch
+	if heal {
+		return nil
 	}
-	return nil
+	return c.fence.StillWritable(epoch)
 }

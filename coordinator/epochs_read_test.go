@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -35,7 +36,7 @@ func TestReaderThatIsBehindReadsAgain(t *testing.T) {
 		c.gone.unlearn.Store(true)
 		start := time.Now()
 		_, err := c.get(c.gone, c.key, 3)
-		if q := quorumError(t, err); q.Kind != Unavailable || time.Since(start) > learnTimeout {
+		if q := quorumError(t, err); q.Kind != Unavailable || time.Since(start) > peer.LearnTimeout {
 			t.Errorf("%+v after %v", q, time.Since(start))
 		}
 	})

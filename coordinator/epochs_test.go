@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -172,7 +173,7 @@ func TestGoalsInTwoEpochs(t *testing.T) {
 		}
 		synctest.Wait()
 		c.gained.full, c.gained.os = nil, true
-		time.Sleep(2 * fullPause)
+		time.Sleep(2 * peer.FullPause)
 		_, err := c.write(c.stay[0], PutRequest{W: 3, DW: 3})
 		if q := quorumError(t, err); q.Parameter != "dw" {
 			t.Errorf("dw=3 with a new owner that does not fsync: %+v", q)

@@ -56,7 +56,7 @@ func (c *Coordinator) Explain(ctx context.Context, bucket, key string) ([]Explan
 			if err != nil {
 				x = Explanation{Err: err.Error()}
 			}
-			x.Node, x.Name, x.Role, x.Alive = id, c.name(e)(id), role(i < r.NOf(p)), c.up(e, id)
+			x.Node, x.Name, x.Role, x.Alive = id, c.name(e)(id), role(i < r.NOf(p)), c.peers.Up(e, id)
 			out[i] = x
 		})
 	}
@@ -68,7 +68,7 @@ func (c *Coordinator) explainOne(ctx context.Context, id ring.NodeID, m readMess
 	if id == c.deps.Self {
 		return c.explainLocal(m.bucket, m.key)
 	}
-	b, err := c.call(ctx, id, EndpointExplain, m.encode())
+	b, err := c.peers.Call(ctx, id, EndpointExplain, m.encode())
 	if err != nil {
 		return Explanation{}, err
 	}

@@ -1,9 +1,9 @@
 package coordinator
 
 import (
-	"context"
 	"errors"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
 )
 
@@ -28,34 +28,21 @@ type failure struct {
 	certain bool
 }
 
-// Code is the kind of an error that a handler returns to another node. The numbers travel: append only.
-type Code uint16
-
-// The codes of this package's handlers.
+// The codes of this package's handlers, beside peer.CodeEpoch. The numbers travel: append only.
 const (
-	CodeEpoch      Code = 1 // this node goes by other epochs, or owns no copy of the key in any; nothing was acknowledged
-	CodeFull       Code = 2
-	CodeOverloaded Code = 3
-	CodeCorrupt    Code = 4
-	CodeUncertain  Code = 5
-	CodeBadRequest Code = 6
-	CodeFailed     Code = 7
-	CodeStaleRound Code = 8
-	CodeNoHint     Code = 9 // this node is no primary of the key and holds no hint for one
+	CodeFull       peer.Code = 2
+	CodeOverloaded peer.Code = 3
+	CodeCorrupt    peer.Code = 4
+	CodeUncertain  peer.Code = 5
+	CodeBadRequest peer.Code = 6
+	CodeFailed     peer.Code = 7
+	CodeStaleRound peer.Code = 8
+	CodeNoHint     peer.Code = 9 // this node is no primary of the key and holds no hint for one
 )
-
-// codedError is a handler's error with its code.
-type codedError struct {
-	code Code
-	text string
-}
-
-func (e *codedError) Error() string { return e.text }
-func (e *codedError) Code() uint16  { return uint16(e.code) }
 
 // coded gives a local error the code under which another node understands it.
 func coded(err error) error {
-	if _, ok := errors.AsType[*codedError](err); ok {
+	if _, ok := errors.AsType[*peer.Error](err); ok {
 		return err
 	}
 	code := CodeFailed
@@ -71,49 +58,15 @@ func coded(err error) error {
 	case errors.Is(err, replica.ErrStaleRound):
 		code = CodeStaleRound
 	}
-	return &codedError{code, err.Error()}
-}
-
-// What a Caller's error may tell.
-type (
-	notSent    interface{ NotSent() bool }
-	overloaded interface{ Overloaded() bool }
-	hasCode    interface{ Code() uint16 }
-)
-
-func isNotSent(err error) bool {
-	e, ok := errors.AsType[notSentError](err)
-	return ok && e.NotSent()
-}
-
-type notSentError interface {
-	error
-	notSent
-}
-
-type overloadedError interface {
-	error
-	overloaded
-}
-
-type codeError interface {
-	error
-	hasCode
+	return peer.Refuse(code, err.Error())
 }
 
 // classify turns the error of a local or remote replica request into a failure.
 func classify(err error) failure {
 	f := failure{word: wordFailed, detail: err.Error()}
-	code := Code(0)
-	if e, ok := errors.AsType[codeError](err); ok {
-		code = Code(e.Code())
-	}
-	over := false
-	if e, ok := errors.AsType[overloadedError](err); ok {
-		over = e.Overloaded()
-	}
+	code := peer.CodeOf(err)
 	switch {
-	case code == CodeEpoch:
+	case code == peer.CodeEpoch:
 		f.word, f.certain = wordEpoch, true
 	case code == CodeFull || errors.Is(err, ErrFull):
 		f.word, f.certain = wordFull, true
@@ -127,11 +80,11 @@ func classify(err error) failure {
 		f.word, f.certain = wordNoHint, true
 	case code == CodeBadRequest:
 		f.certain = true
-	case errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled):
-		f.word, f.certain = wordTimeout, isNotSent(err)
-	case over:
+	case peer.Expired(err):
+		f.word, f.certain = wordTimeout, peer.NotSent(err)
+	case peer.Overloaded(err):
 		f.word, f.certain = wordOverloaded, true
-	case isNotSent(err):
+	case peer.NotSent(err):
 		f.word, f.certain = wordDown, true
 	case code != 0 || errors.Is(err, ErrUncertain):
 	default:

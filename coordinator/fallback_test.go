@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -29,7 +29,7 @@ func TestSilentPeerIsJudgedDownAndHinted(t *testing.T) {
 		if _, err := w.put(own[0], PutRequest{Key: "k", Write: value("v"), Sloppy: true}); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(start); took < slowCall || took > 1900*time.Millisecond {
+		if took := time.Since(start); took < peer.SlowCall || took > 1900*time.Millisecond {
 			t.Fatalf("took %v", took)
 		}
 		start = time.Now()

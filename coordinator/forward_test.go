@@ -76,7 +76,7 @@ func TestForwardToAFrozenPrimary(t *testing.T) {
 		for _, withID := range []bool{false, true} {
 			w := newWorld(t, 5)
 			_, other := w.primaries("k")
-			frozen := other.c.nearest(w.first, w.ring.Primaries(other.key("k").Partition))[0]
+			frozen := other.c.peers.Nearest(w.first, w.ring.Primaries(other.key("k").Partition))[0]
 			w.setFault(func(_, to int, _ string) *fault {
 				if w.nodes[to].id == frozen {
 					return &fault{lost: true}
@@ -110,7 +110,7 @@ func TestLaterTryDoesNotSpeakForAnEarlierOne(t *testing.T) {
 		w := newWorld(t, 5)
 		defer w.close()
 		_, other := w.primaries("k")
-		first := other.c.nearest(w.first, w.ring.Primaries(other.key("k").Partition))[0]
+		first := other.c.peers.Nearest(w.first, w.ring.Primaries(other.key("k").Partition))[0]
 		w.setFault(func(_, to int, endpoint string) *fault {
 			if w.nodes[to].id == first && endpoint == EndpointPut {
 				w.down[first] = true // from now on, for everybody

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/session"
-
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -55,7 +55,7 @@ func (c *Coordinator) get(ctx context.Context, req GetRequest) (GetResult, error
 				Reason: "the key may have been reaped while it was read",
 			}
 		}
-		if from, refused := refuser(err); !refused || try == epochTries || !c.newer(ctx, from, e) {
+		if from, refused := refuser(err); !refused || try == epochTries || !c.fence.AwaitNewer(ctx, from, e) {
 			return res, err
 		}
 	}
@@ -114,11 +114,11 @@ func (c *Coordinator) read(ctx context.Context, e *ring.Epochs, req GetRequest) 
 	r := e.Reading()
 	k := replica.Key{Partition: r.Partition(req.Bucket, req.Key), Bucket: req.Bucket, Key: req.Key}
 	s := &getShell{
-		c: c, epochs: e, ring: r, key: k, trace: req.Trace, zone: c.zone(e), fullFrom: nobody, lastWriteWins: req.LastWriteWins,
+		c: c, epochs: e, ring: r, key: k, trace: req.Trace, zone: c.peers.Zone(e), fullFrom: nobody, lastWriteWins: req.LastWriteWins,
 		sloppy: req.Sloppy, seen: req.Seen, where: req.Hears != session.AsAsked && !e.Changing(),
 	}
 	s.cancels = s.two[:0] // most reads need no more
-	candidates := c.nearest(e, r.Primaries(k.Partition))
+	candidates := c.peers.Nearest(e, r.Primaries(k.Partition))
 	n := len(candidates)
 	want, pr := count(req.R, n), count(req.PR, n)
 	s.core = newGetCore(atLeast(req.Hears, max(want, pr), n), candidates)
@@ -130,7 +130,7 @@ func (c *Coordinator) read(ctx context.Context, e *ring.Epochs, req GetRequest) 
 	}
 	s.answers = make(chan getAnswer, 2*(len(candidates)+len(s.fallbacks))) // each may answer twice: digest, then object
 	for i, id := range candidates {
-		if !c.up(e, id) {
+		if !c.peers.Up(e, id) {
 			s.core.addFailure(i, failure{word: wordDown})
 		}
 	}
@@ -207,7 +207,7 @@ func (s *getShell) run(ctx context.Context) error {
 		if forWish == nil && s.wishes() {
 			forWish = time.After(patienceOf(ctx))
 		}
-		changed := s.c.health.change()
+		changed := s.c.peers.NextSuspicion()
 		if s.noteDown() {
 			continue
 		}
@@ -232,7 +232,7 @@ func (s *getShell) run(ctx context.Context) error {
 // noteDown gives up replicas that were asked and are judged down since. It reports whether there were any.
 func (s *getShell) noteDown() (any bool) {
 	for i := range s.core.replicas {
-		if r := &s.core.replicas[i]; r.asked && r.state == pending && !s.c.up(s.epochs, r.node) {
+		if r := &s.core.replicas[i]; r.asked && r.state == pending && !s.c.peers.Up(s.epochs, r.node) {
 			s.failed(i, failure{word: wordDown})
 			any = true
 		}
@@ -269,7 +269,7 @@ func (s *getShell) readLocal() {
 		return
 	}
 	s.core.replicas[0].asked = true
-	s.c.metrics.reads[atSelf].Inc()
+	s.c.metrics.reads[peer.AtSelf].Inc()
 	got, err := s.c.localCopy(s.ring, s.key)
 	if err != nil {
 		s.core.addFailure(0, classify(err))
@@ -289,7 +289,7 @@ func (c *Coordinator) localCopy(r *ring.Ring, k replica.Key) (replica.Copy, erro
 	if err != nil {
 		return got, err
 	}
-	return got, c.stillLive(r.Epoch())
+	return got, c.fence.StillLive(r.Epoch())
 }
 
 func answerOf(c replica.Copy) answer {
@@ -340,7 +340,7 @@ func (s *getShell) call(ctx context.Context, i int, m readMessage) {
 	s.core.replicas[i].asked = true
 	to := s.core.replicas[i].node
 	m.hint = s.core.replicas[i].fallback
-	where := localityOf(s.epochs, s.zone, to)
+	where := peer.LocalityOf(s.epochs, s.zone, to)
 	s.c.metrics.reads[where].Inc()
 	if s.trace != nil {
 		s.trace.add("ask", to, s.asking(m.mode, where, to))
@@ -349,13 +349,13 @@ func (s *getShell) call(ctx context.Context, i int, m readMessage) {
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = deadline.Sub(start)
 	}
-	s.cancels = append(s.cancels, s.c.callAsync(to, EndpointRead, m.encode(), limit, func(b []byte, err error) {
+	s.cancels = append(s.cancels, s.c.peers.CallAsync(to, EndpointRead, m.encode(), limit, func(b []byte, err error) {
 		a := getAnswer{replica: i, err: err}
 		if err == nil {
 			a.answer, a.err = decodeAnswer(b)
-			s.c.latency.add(to, time.Since(start))
+			s.c.peers.Latency.Add(to, time.Since(start))
 		} else if word := classify(err).word; word == wordTimeout {
-			s.c.latency.atLeast(to, time.Since(start))
+			s.c.peers.Latency.AtLeast(to, time.Since(start))
 		}
 		s.answers <- a
 	}))
@@ -365,7 +365,7 @@ func (s *getShell) hedgeAfter() time.Duration {
 	after := minHedge
 	for i := range s.core.replicas {
 		if r := &s.core.replicas[i]; r.asked && r.state == pending {
-			after = max(after, min(4*s.c.latency.of(r.node), time.Second))
+			after = max(after, min(4*s.c.peers.Latency.Of(r.node), time.Second))
 		}
 	}
 	return after

@@ -21,7 +21,7 @@ func (s *getShell) addFallbacks() {
 func (s *getShell) askFallbacks() {
 	var live []ring.NodeID
 	for _, id := range s.fallbacks {
-		if s.c.up(s.epochs, id) {
+		if s.c.peers.Up(s.epochs, id) {
 			live = append(live, id)
 		}
 	}
@@ -52,7 +52,7 @@ func (s *getShell) readHints(i int) {
 	s.core.replicas[i].asked = true
 	got, found, err := s.c.deps.Hints.Get(s.key)
 	if err == nil && !found { // once the read's epoch has ended here, a hint may have gone to newer primaries alone
-		err = s.c.stillLive(s.ring.Epoch())
+		err = s.c.fence.StillLive(s.ring.Epoch())
 	}
 	switch {
 	case err != nil:

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -45,7 +46,7 @@ func (c *Coordinator) list(ctx context.Context, req ListRequest) (ListPage, erro
 		var end string
 		var more bool
 		replies, err := c.gather(ctx, e, query, req.R)
-		if from, refused := refuser(err); refused && tries < epochTries && c.newer(ctx, from, e) {
+		if from, refused := refuser(err); refused && tries < epochTries && c.fence.AwaitNewer(ctx, from, e) {
 			tries++
 			continue
 		}
@@ -197,7 +198,7 @@ func (c *Coordinator) gather(ctx context.Context, e *ring.Epochs, q ListQuery, w
 	m := listMessage{epoch: r.Epoch(), query: q}
 	body := m.encode()
 	for _, member := range members {
-		if !c.up(e, member.ID) {
+		if !c.peers.Up(e, member.ID) {
 			continue
 		}
 		asked++
@@ -275,14 +276,14 @@ func (c *Coordinator) listOne(ctx context.Context, r *ring.Ring, id ring.NodeID,
 	if id == c.deps.Self {
 		return c.listLocal(ctx, r, q, true)
 	}
-	b, err := c.call(ctx, id, EndpointList, body)
+	b, err := c.peers.Call(ctx, id, EndpointList, body)
 	if err == nil {
 		return decodeListReply(b)
 	}
 	if classify(err).word != wordCorrupt {
 		return listReply{}, err
 	}
-	if b, err = c.call(ctx, id, EndpointListGaps, body); err != nil {
+	if b, err = c.peers.Call(ctx, id, EndpointListGaps, body); err != nil {
 		return listReply{}, err
 	}
 	reply, err := decodeListGaps(b)
@@ -291,7 +292,7 @@ func (c *Coordinator) listOne(ctx context.Context, r *ring.Ring, id ring.NodeID,
 }
 
 // errGaps refuses EndpointList.
-var errGaps = &codedError{CodeCorrupt, "this replica's copies of some partitions are damaged or behind"}
+var errGaps = peer.Refuse(CodeCorrupt, "this replica's copies of some partitions are damaged or behind")
 
 // listLocal lists what this node holds. Unless the answer may have gaps, it fails with errGaps where it would.
 func (c *Coordinator) listLocal(ctx context.Context, r *ring.Ring, q ListQuery, mayHaveGaps bool) (reply listReply, err error) {
@@ -312,7 +313,7 @@ func (c *Coordinator) listLocal(ctx context.Context, r *ring.Ring, q ListQuery, 
 	if reply.gaps.note(c.deps.Local, q.Bucket, own); !mayHaveGaps && !reply.gaps.none() {
 		return reply, errGaps
 	}
-	return reply, c.stillLive(r.Epoch())
+	return reply, c.fence.StillLive(r.Epoch())
 }
 
 // listFor is this node's page of a listing, for another node.
@@ -321,7 +322,7 @@ func (c *Coordinator) listFor(ctx context.Context, from ring.NodeID, body []byte
 	if err != nil {
 		return listReply{}, badRequest(err)
 	}
-	e, err := c.known(ctx, from, m.epoch)
+	e, err := c.fence.Known(ctx, from, m.epoch)
 	if err != nil {
 		return listReply{}, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -28,7 +29,7 @@ func (c *Coordinator) Load() (under int, begun uint64) {
 }
 
 // counted is a handler whose requests are part of the load.
-func (c *Coordinator) counted(h Handler) Handler {
+func (c *Coordinator) counted(h peer.Handler) peer.Handler {
 	return func(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 		c.load.begin()
 		defer c.load.end()

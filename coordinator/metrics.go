@@ -1,6 +1,10 @@
 package coordinator
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/dunlindb/dunlin/internal/peer"
+)
 
 type metrics struct {
 	requests map[string][2]prometheus.Counter // by op: done well, failed; fixed after newMetrics
@@ -10,7 +14,7 @@ type metrics struct {
 	dropped  prometheus.Counter
 	replicas map[string]prometheus.Counter // replica requests by endpoint; fixed after newMetrics
 	fetches  prometheus.Counter
-	reads    map[locality]prometheus.Counter // fixed after newMetrics
+	reads    map[peer.Locality]prometheus.Counter // fixed after newMetrics
 	lag      prometheus.Histogram
 	checks   *prometheus.CounterVec // by result
 }
@@ -44,8 +48,8 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		}, []string{"result"}),
 	}
 	reads := prometheus.NewCounterVec(counter("replica_reads_total", "Copies asked for by reads, by where they are: on this node (self), in its zone (own), elsewhere (other); no zone: this node names none."), []string{"zone"})
-	m.reads = map[locality]prometheus.Counter{}
-	for _, p := range []locality{atSelf, atOwn, atOther, atNoZone} {
+	m.reads = map[peer.Locality]prometheus.Counter{}
+	for _, p := range []peer.Locality{peer.AtSelf, peer.AtOwn, peer.AtOther, peer.AtNoZone} {
 		m.reads[p] = reads.WithLabelValues(string(p))
 	}
 	for _, op := range []string{opPut, opGet, opList} {

@@ -10,6 +10,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -66,7 +67,7 @@ func (w *world) asked(n *testNode, key string, r, times int) (object, digest map
 }
 
 // counted is how many copies were asked for there.
-func (n *testNode) counted(at locality) float64 {
+func (n *testNode) counted(at peer.Locality) float64 {
 	var m dto.Metric
 	if err := n.c.metrics.reads[at].Write(&m); err != nil {
 		n.w.t.Fatal(err)
@@ -99,7 +100,7 @@ func TestReadsPreferTheOwnZone(t *testing.T) {
 		if object[near.index] != 20 || len(object) != 1 || digest[far[0].index] != 20 || len(digest) != 1 {
 			t.Errorf("r=2 asked %v for the object and %v for digests, want %d and %d", object, digest, near.index, far[0].index)
 		}
-		if own, other := reader.counted(atOwn), reader.counted(atOther); own != 45 || other != 30 {
+		if own, other := reader.counted(peer.AtOwn), reader.counted(peer.AtOther); own != 45 || other != 30 {
 			t.Errorf("counted %v reads in the zone and %v elsewhere, want 45 and 30", own, other)
 		}
 

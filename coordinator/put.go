@@ -42,7 +42,7 @@ func (c *Coordinator) put(ctx context.Context, req PutRequest) (PutResult, error
 		}
 		a := putAttempt{c: c, epochs: e, req: req, outcome: outcome}
 		res, err := a.run(ctx)
-		if outcome = a.outcome; a.refuser == (ring.NodeID{}) || try == epochTries || !c.newer(ctx, a.refuser, e) {
+		if outcome = a.outcome; a.refuser == (ring.NodeID{}) || try == epochTries || !c.fence.AwaitNewer(ctx, a.refuser, e) {
 			return res, afterUncertain(err, outcome)
 		}
 	}
@@ -65,11 +65,11 @@ func (a *putAttempt) run(ctx context.Context) (PutResult, error) {
 	var last *attemptError
 	var refuser ring.NodeID
 	down := 0
-	for _, id := range c.nearest(a.epochs, base.Primaries(p)) {
+	for _, id := range c.peers.Nearest(a.epochs, base.Primaries(p)) {
 		var res PutResult
 		var err error
 		switch {
-		case !c.up(a.epochs, id):
+		case !c.peers.Up(a.epochs, id):
 			down++
 			continue
 		case id == c.deps.Self:
@@ -130,7 +130,7 @@ func (c *Coordinator) noCoordinator(e *ring.Epochs, p int, req PutRequest, last 
 	core := newPutCore(putGoal{req.W, req.DW, req.PW}, primaries)
 	for _, id := range primaries {
 		f := failure{word: wordDown, certain: true}
-		if c.up(e, id) && last != nil {
+		if c.peers.Up(e, id) && last != nil {
 			f = last.failure
 		}
 		core.addFailure(destination{node: id}, f)
@@ -156,7 +156,7 @@ func (c *Coordinator) forward(ctx context.Context, e *ring.Epochs, to ring.NodeI
 	c.metrics.forwards.Inc()
 	at := req.Trace.now()
 	req.Trace.add("forward", to, "")
-	b, err := c.callWhileAlive(ctx, to, EndpointPut, m.encode(c.scope(e, req.Bucket, req.Key)))
+	b, err := c.peers.CallWhileAlive(ctx, to, EndpointPut, m.encode(c.scope(e, req.Bucket, req.Key)))
 	if err != nil {
 		f := classify(err)
 		req.Trace.add("answer", to, f.word+": "+f.detail)
@@ -181,37 +181,6 @@ func (c *Coordinator) forward(ctx context.Context, e *ring.Epochs, to ring.NodeI
 		return PutResult{}, reply.failed.err()
 	}
 	return reply.result, nil
-}
-
-// suspectedError ends a call to a node that is judged down meanwhile.
-type suspectedError struct{ notSent bool }
-
-func (*suspectedError) Error() string   { return "the node no longer answers" }
-func (e *suspectedError) NotSent() bool { return e.notSent }
-
-// callWhileAlive is call, but does not wait any longer for a node that is judged down.
-func (c *Coordinator) callWhileAlive(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error) {
-	cctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	c.work.Go(func() {
-		for {
-			changed := c.health.change()
-			if c.health.suspected(to) {
-				cancel()
-				return
-			}
-			select {
-			case <-changed:
-			case <-cctx.Done():
-				return
-			}
-		}
-	})
-	b, err := c.call(cctx, to, endpoint, body)
-	if errors.Is(err, context.Canceled) && ctx.Err() == nil {
-		return nil, &suspectedError{isNotSent(err)}
-	}
-	return b, err
 }
 
 // coordinate performs the write as a primary of its key or, when none answers, as a fallback. What can be known

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -51,7 +51,7 @@ func (s *putShell) beginRound() {
 	s.core = newCore(s.op.epochs, s.key.Partition, s.req)
 	places := 0
 	s.spare, s.encoded = nil, nil
-	for _, r := range groupRings(s.op.epochs, s.key.Partition) {
+	for _, r := range peer.QuorumRings(s.op.epochs, s.key.Partition) {
 		places += r.NOf(s.key.Partition)
 		if s.req.Sloppy && s.c.deps.Hints != nil {
 			spare := standIns(s.op.epochs, r, s.key.Partition)
@@ -67,7 +67,7 @@ func (s *putShell) beginRound() {
 // again begins another round, after a refusal because of the epoch, if this node knows newer epochs by now.
 func (s *putShell) again(ctx context.Context) bool {
 	from := s.core.refuser()
-	if from == (ring.NodeID{}) || s.attempts == epochTries || !s.c.newer(ctx, from, s.op.epochs) {
+	if from == (ring.NodeID{}) || s.attempts == epochTries || !s.c.fence.AwaitNewer(ctx, from, s.op.epochs) {
 		return false
 	}
 	next, err := s.c.begin()
@@ -99,7 +99,7 @@ func (s *putShell) inBackground(f func(ctx context.Context)) {
 func (s *putShell) noteDown() {
 	for g := range s.core.groups {
 		for i := range s.core.groups[g].slots {
-			if p := &s.core.groups[g].slots[i].primary; p.state == pending && !s.c.up(s.op.epochs, p.node) {
+			if p := &s.core.groups[g].slots[i].primary; p.state == pending && !s.c.peers.Up(s.op.epochs, p.node) {
 				s.core.addFailure(destination{node: p.node}, failure{word: wordDown, certain: true})
 			}
 		}
@@ -125,7 +125,7 @@ func (s *putShell) nextSpare(g int) (ring.NodeID, bool) {
 			pick = i
 			break
 		}
-		if pick < 0 && s.c.up(s.op.epochs, id) {
+		if pick < 0 && s.c.peers.Up(s.op.epochs, id) {
 			pick = i
 		}
 	}
@@ -281,7 +281,7 @@ func (s *putShell) await(ctx context.Context) (PutResult, error) {
 			err = s.tooFew(ctx)
 			break
 		}
-		changed := s.c.health.change()
+		changed := s.c.peers.NextSuspicion()
 		if s.noteDown(); s.unsent() {
 			continue
 		}
@@ -336,7 +336,7 @@ func (s *putShell) tooFew(ctx context.Context) error {
 // ends by itself.
 func (s *putShell) finish() {
 	for s.core.anyPending() {
-		changed := s.c.health.change()
+		changed := s.c.peers.NextSuspicion()
 		s.noteDown()
 		s.send()
 		select {
@@ -428,7 +428,7 @@ func (s *putShell) sendOne(at destination) {
 func (s *putShell) transmit(at destination, m mergeMessage) {
 	c, k, op, answers, hinted := s.c, s.key, s.op, s.answers, s.hinted
 	op.hold()
-	c.callAsync(at.node, m.endpoint(), m.body(k), replicaTimeout, func(b []byte, err error) {
+	c.peers.CallAsync(at.node, m.endpoint(), m.body(k), replicaTimeout, func(b []byte, err error) {
 		if err != nil && classify(err).word == wordStale && c.closing.Err() == nil {
 			c.work.Go(func() {
 				defer op.release()

@@ -123,7 +123,7 @@ func (c *Coordinator) repairWorker() {
 // repairOne merges the object into a replica. One that is refused for its round is dropped: what it was built from may have been
 // reaped since.
 func (c *Coordinator) repairOne(ctx context.Context, e *ring.Epochs, id ring.NodeID, j repairJob) {
-	if !e.Reading().IsPrimary(j.key.Partition, id) || !c.up(e, id) {
+	if !e.Reading().IsPrimary(j.key.Partition, id) || !c.peers.Up(e, id) {
 		return
 	}
 	var err error
@@ -131,7 +131,7 @@ func (c *Coordinator) repairOne(ctx context.Context, e *ring.Epochs, id ring.Nod
 		_, err = c.deps.Local.Merge(ctx, j.key, j.object, replica.MergeOptions{Round: j.round})
 	} else {
 		m := mergeMessage{epoch: e.Newest().Epoch(), bucket: j.key.Bucket, key: j.key.Key, round: j.round, object: j.object}
-		_, err = c.call(ctx, id, EndpointMerge, m.encode())
+		_, err = c.peers.Call(ctx, id, EndpointMerge, m.encode())
 	}
 	result := "ok"
 	if err != nil {

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -14,18 +14,15 @@ import (
 // A replica is asked to merge and to read more than anything else. Both requests have a FastHandler, which leaves to the Handler
 // what has to wait. The work itself is in merge and readCopy, for both.
 
-// FastHandler answers a request of another node without blocking, and reports true, or reports false and leaves it to the Handler.
-type FastHandler func(from ring.NodeID, body []byte, left time.Duration, reply func([]byte, error)) bool
-
 // FastHandlers are asked before Handlers.
-func (c *Coordinator) FastHandlers() map[string]FastHandler {
-	return map[string]FastHandler{EndpointMerge: c.mergeFast, EndpointRead: c.readFast}
+func (c *Coordinator) FastHandlers() map[string]peer.FastHandler {
+	return map[string]peer.FastHandler{EndpointMerge: c.mergeFast, EndpointRead: c.readFast}
 }
 
 // mergeFast takes replica writes by epochs that are known here.
 func (c *Coordinator) mergeFast(_ ring.NodeID, body []byte, left time.Duration, reply func([]byte, error)) bool {
 	m, err := decodeMerge(body)
-	if err != nil || !c.knows(m.epoch) {
+	if err != nil || !c.fence.Knows(m.epoch) {
 		return false
 	}
 	c.merge(&m, left, reply)
@@ -37,7 +34,7 @@ func (c *Coordinator) serveMerge(ctx context.Context, from ring.NodeID, body []b
 	if err != nil {
 		return nil, badRequest(err)
 	}
-	if _, err := c.known(ctx, from, m.epoch); err != nil {
+	if _, err := c.fence.Known(ctx, from, m.epoch); err != nil {
 		return nil, err
 	}
 	left := replicaTimeout
@@ -81,7 +78,7 @@ var errNotInMemory = errors.New("the copy is not in memory")
 // readFast takes reads of copies that are in memory. It leaves refusals to the Handler.
 func (c *Coordinator) readFast(from ring.NodeID, body []byte, _ time.Duration, reply func([]byte, error)) bool {
 	m, err := decodeRead(body)
-	if err != nil || m.hint || m.mode == readWhere || !c.knows(m.epoch) { // where else a copy is may take the disk
+	if err != nil || m.hint || m.mode == readWhere || !c.fence.Knows(m.epoch) { // where else a copy is may take the disk
 		return false
 	}
 	b, err := c.readCopy(from, &m, func(k replica.Key) (replica.Copy, error) {
@@ -105,7 +102,7 @@ func (c *Coordinator) serveRead(ctx context.Context, from ring.NodeID, body []by
 	if m.hint {
 		return c.serveHints(ctx, from, m)
 	}
-	if _, err := c.known(ctx, from, m.epoch); err != nil {
+	if _, err := c.fence.Known(ctx, from, m.epoch); err != nil {
 		return nil, err
 	}
 	return c.readCopy(from, &m, c.deps.Local.Get)
@@ -125,7 +122,7 @@ func (c *Coordinator) readCopy(from ring.NodeID, m *readMessage, get func(replic
 	if err != nil {
 		return nil, coded(err)
 	}
-	if err := c.stillLive(m.epoch); err != nil {
+	if err := c.fence.StillLive(m.epoch); err != nil {
 		return nil, err
 	}
 	a := answerOf(got)

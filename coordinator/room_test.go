@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -41,7 +42,7 @@ func TestNothingIsMintedWhereOthersAreFull(t *testing.T) {
 		if n := len(own[0].records[own[0].key("k")].Object.Siblings); n != 2 {
 			t.Fatalf("%d values, want those of the first and of W=1", n)
 		}
-		time.Sleep(fullPause)
+		time.Sleep(peer.FullPause)
 		tries := 0
 		for range 10 {
 			if q := put(); q != nil && q.Outcome == Indeterminate {
@@ -54,7 +55,7 @@ func TestNothingIsMintedWhereOthersAreFull(t *testing.T) {
 		for _, n := range own[1:] {
 			n.full = nil
 		}
-		time.Sleep(fullPause)
+		time.Sleep(peer.FullPause)
 		if q := put(); q != nil {
 			t.Fatalf("there is room again: %+v", q)
 		}
@@ -73,7 +74,7 @@ func TestDeletesAreTriedWhereDisksAreFull(t *testing.T) {
 		defer w.close()
 		own, _ := w.primaries("k")
 		for _, n := range own[1:] {
-			own[0].c.full.note(n.id)
+			own[0].c.peers.Full.Add(n.id)
 		}
 		if _, err := w.put(own[0], PutRequest{Key: "k", Write: vclock.Write{Deleted: true}, HasContext: true}); err != nil {
 			t.Fatalf("a delete is always tried: %v", err)

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/staleness"
-	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -59,7 +58,7 @@ func (s *samples) due(next *atomic.Int64, every time.Duration) bool {
 
 // Measured returns what this node has measured lately about writes, reads and the other nodes.
 func (c *Coordinator) Measured() staleness.Report {
-	r := staleness.Report{Ways: c.latency.last()}
+	r := staleness.Report{Ways: c.peers.Latency.Last()}
 	s := &c.samples
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,14 +148,4 @@ func (s *samples) age(dot vclock.Dot, stamp vclock.Stamp, now time.Time) (age ti
 		return max(now.Sub(minted), 0), s.answered.kept[0].w, true // most writes ask for the same
 	}
 	return 0, 0, false
-}
-
-// last are the latest measurements, as they were.
-func (l *latencies) last() map[ring.NodeID]time.Duration {
-	out := map[ring.NodeID]time.Duration{}
-	l.m.Range(func(id, x any) bool {
-		out[id.(ring.NodeID)] = time.Duration(x.(*latency).average.Load())
-		return true
-	})
-	return out
 }

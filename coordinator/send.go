@@ -16,7 +16,7 @@ const staleTries = 3
 // round refuses what was read before: this node's own copy, or its hints, are then read again and sent instead.
 func (c *Coordinator) callMerge(ctx context.Context, to ring.NodeID, k replica.Key, m mergeMessage, hinted bool) (fsynced bool, err error) {
 	for try := 1; ; try++ {
-		b, err := c.call(ctx, to, m.endpoint(), m.body(k))
+		b, err := c.peers.Call(ctx, to, m.endpoint(), m.body(k))
 		if err == nil {
 			return decodeFsynced(b)
 		}

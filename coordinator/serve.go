@@ -5,24 +5,24 @@ import (
 	"errors"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// Handler answers a request of another node.
-type Handler func(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error)
+// EndpointPing answers at once, without the disk. It tells a slow replica from a dead one.
+const EndpointPing = "kv.ping"
 
 // Handlers are what this node serves to other nodes' coordinators, by endpoint.
-func (c *Coordinator) Handlers() map[string]Handler {
-	return map[string]Handler{
+func (c *Coordinator) Handlers() map[string]peer.Handler {
+	return map[string]peer.Handler{
 		EndpointPut: c.counted(c.servePut), EndpointMerge: c.serveMerge, EndpointRead: c.counted(c.serveRead),
 		EndpointList: c.counted(c.serveList), EndpointListGaps: c.counted(c.serveListGaps), EndpointHint: c.counted(c.serveHint), EndpointPing: servePing, EndpointExplain: c.serveExplain, EndpointAnswered: c.serveAnswered,
 	}
 }
 
-func badRequest(err error) error { return &codedError{CodeBadRequest, err.Error()} }
+func badRequest(err error) error { return peer.Refuse(CodeBadRequest, err.Error()) }
 
 func servePing(context.Context, ring.NodeID, []byte) ([]byte, error) { return nil, nil }
 
@@ -33,9 +33,9 @@ func (c *Coordinator) serveHint(ctx context.Context, from ring.NodeID, body []by
 		return nil, badRequest(err)
 	}
 	if c.deps.Hints == nil || m.target == c.deps.Self || m.heal {
-		return nil, &codedError{CodeBadRequest, "this node keeps no hint for that target"}
+		return nil, peer.Refuse(CodeBadRequest, "this node keeps no hint for that target")
 	}
-	e, err := c.known(ctx, from, m.epoch)
+	e, err := c.fence.Known(ctx, from, m.epoch)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (c *Coordinator) serveHint(ctx context.Context, from ring.NodeID, body []by
 // serveHints answers a read with what this node holds for others. A node without a hint says so: its silence about a
 // key proves nothing.
 func (c *Coordinator) serveHints(ctx context.Context, from ring.NodeID, m readMessage) ([]byte, error) {
-	e, err := c.known(ctx, from, m.epoch)
+	e, err := c.fence.Known(ctx, from, m.epoch)
 	if err != nil {
 		return nil, err
 	}
@@ -65,17 +65,17 @@ func (c *Coordinator) serveHints(ctx context.Context, from ring.NodeID, m readMe
 		return nil, err
 	}
 	if c.deps.Hints == nil {
-		return nil, &codedError{CodeNoHint, "this node keeps no hints"}
+		return nil, peer.Refuse(CodeNoHint, "this node keeps no hints")
 	}
 	got, found, err := c.deps.Hints.Get(replica.Key{Partition: r.Partition(m.bucket, m.key), Bucket: m.bucket, Key: m.key})
 	if err != nil {
 		return nil, coded(err)
 	}
 	if !found {
-		if err := c.stillLive(m.epoch); err != nil {
+		if err := c.fence.StillLive(m.epoch); err != nil {
 			return nil, err
 		}
-		return nil, &codedError{CodeNoHint, "this node holds no hint for the key"}
+		return nil, peer.Refuse(CodeNoHint, "this node holds no hint for the key")
 	}
 	a := answerOf(got)
 	return a.encode(), nil
@@ -84,13 +84,13 @@ func (c *Coordinator) serveHints(ctx context.Context, from ring.NodeID, m readMe
 func (c *Coordinator) servePut(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	e := c.deps.View.Epochs()
 	if e == nil {
-		return nil, refusal("this node does not know the cluster's layout yet")
+		return nil, peer.ErrNoLayout
 	}
 	m, err := decodePut(body, func(bucket, key string) vclock.Scope { return c.scope(e, bucket, key) })
 	if err != nil {
 		return nil, badRequest(err)
 	}
-	if e, err = c.known(ctx, from, m.epoch); err != nil {
+	if e, err = c.fence.Known(ctx, from, m.epoch); err != nil {
 		return nil, err
 	}
 	k := replica.Key{Partition: e.Partition(m.req.Bucket, m.req.Key), Bucket: m.req.Bucket, Key: m.req.Key}

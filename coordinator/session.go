@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/ring"
@@ -141,11 +142,11 @@ func (s *getShell) widen(ctx context.Context) error {
 
 // mayLack counts the primaries that are not known to hold a sibling, of the sibling and in the live ring where they are most.
 func (s *getShell) mayLack(o vclock.Object) (late int) {
-	if len(o.Siblings) > 0 && s.c.movedOn(s.epochs) { // new primaries may have been filled before a sibling came
+	if len(o.Siblings) > 0 && s.c.fence.MovedOn(s.epochs) { // new primaries may have been filled before a sibling came
 		return session.OnlyHints
 	}
 	p := s.key.Partition
-	for _, ring := range groupRings(s.epochs, p) {
+	for _, ring := range peer.QuorumRings(s.epochs, p) {
 		for _, x := range o.Siblings {
 			n := ring.NOf(p)
 			for i := range s.core.replicas {

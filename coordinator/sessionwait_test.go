@@ -22,7 +22,7 @@ func TestASessionFindsTheHintOfAJoinerThatTheReaderHasNotHeardOf(t *testing.T) {
 			defer w.close()
 			old, next := w.ringOf(1, 0, 1, 2, 3), w.ringOf(2, 0, 1, 2, 3, 4)
 			key := "a"
-			for p := old.Partition("b", key); !sameNodes(old.Primaries(p), next.Primaries(p)); p = old.Partition("b", key) {
+			for p := old.Partition("b", key); slices.ContainsFunc(old.Primaries(p), func(id ring.NodeID) bool { return !next.IsPrimary(p, id) }); p = old.Partition("b", key) {
 				key += "a"
 			}
 			var own []*testNode

@@ -24,7 +24,7 @@ func TestForwardOutlastsTheRefusalsOfAStoppingPrimary(t *testing.T) {
 		w := newWorld(t, 5)
 		defer w.close()
 		_, other := w.primaries("k")
-		first := other.c.nearest(w.first, w.ring.Primaries(other.key("k").Partition))[0]
+		first := other.c.peers.Nearest(w.first, w.ring.Primaries(other.key("k").Partition))[0]
 		w.nodes[first[0]-1].commit = 10 * time.Millisecond
 		w.setFault(func(from, _ int, endpoint string) *fault {
 			if w.nodes[from].id == first && endpoint == EndpointMerge {

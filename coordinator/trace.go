@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -120,12 +121,12 @@ func (s *getShell) traceAnswer(node ring.NodeID, a answer) {
 }
 
 // asking says what a replica is asked for, and why it and not another.
-func (s *getShell) asking(mode readMode, where locality, to ring.NodeID) string {
+func (s *getShell) asking(mode readMode, where peer.Locality, to ring.NodeID) string {
 	text := mode.String()
-	if where != atNoZone {
+	if where != peer.AtNoZone {
 		text += ", " + string(where) + " zone"
 	}
-	if lately := s.c.latency.of(to); lately > 0 {
+	if lately := s.c.peers.Latency.Of(to); lately > 0 {
 		text += fmt.Sprintf(", %v lately", lately.Round(time.Microsecond))
 	}
 	return text

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -418,8 +418,8 @@ func (n *testNode) Call(ctx context.Context, to ring.NodeID, endpoint string, bo
 		if f.lostReply {
 			return nil, &callError{error: errors.New("connection reset")}
 		}
-		if e, ok := errors.AsType[codeError](r.err); ok {
-			return nil, &callError{error: r.err, code: e.Code()}
+		if code := peer.CodeOf(r.err); code != 0 {
+			return nil, &callError{error: r.err, code: uint16(code)}
 		}
 		return r.b, r.err
 	case <-ctx.Done():

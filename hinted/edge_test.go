@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -132,7 +132,7 @@ func TestShortAnswersAreNotBelieved(t *testing.T) {
 		b := node(1)
 		w.hint(b, 3, 10)
 		honest := w.handlers[b]
-		w.handlers[b] = map[string]Handler{
+		w.handlers[b] = map[string]peer.Handler{
 			EndpointBatch: func(context.Context, ring.NodeID, []byte) ([]byte, error) {
 				return (&answerMessage{}).encode(), nil
 			},
@@ -147,7 +147,7 @@ func TestShortAnswersAreNotBelieved(t *testing.T) {
 			t.Fatalf("%d hints left after %d calls", n, len(w.seen("")))
 		}
 		w.with(func(w *world) {
-			w.handlers[b] = map[string]Handler{
+			w.handlers[b] = map[string]peer.Handler{
 				EndpointDropped: func(context.Context, ring.NodeID, []byte) ([]byte, error) { return encodeMarked(1), nil },
 			}
 		})

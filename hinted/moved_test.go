@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -273,8 +273,7 @@ func TestReceiverGoesByEpochs(t *testing.T) {
 		return err
 	}
 	refusedBy := func(err error) bool {
-		var c codeError
-		return errors.As(err, &c) && Code(c.Code()) == CodeEpoch
+		return peer.CodeOf(err) == peer.CodeEpoch
 	}
 	w.atEpochs(1, nil, w.layout, next)
 	if err := send(1); err != nil {

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -146,7 +146,7 @@ func TestOverloadHalvesTheRate(t *testing.T) {
 }
 
 func TestRefusalByThePeerHalvesTheRate(t *testing.T) {
-	testSlowing(t, func(context.Context) error { return &codedError{CodeOverloaded, "busy"} })
+	testSlowing(t, func(context.Context) error { return peer.Refuse(CodeOverloaded, "busy") })
 }
 
 func TestTimeoutHalvesTheRate(t *testing.T) {

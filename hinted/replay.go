@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -333,37 +333,15 @@ const (
 	away                     // the batch did not arrive, or the two nodes are at different epochs
 )
 
-type (
-	notSentError interface {
-		error
-		NotSent() bool
-	}
-	overloadedError interface {
-		error
-		Overloaded() bool
-	}
-	codeError interface {
-		error
-		Code() uint16
-	}
-)
-
 func judge(err error) reason {
-	if e, ok := errors.AsType[overloadedError](err); ok && e.Overloaded() {
+	switch code := peer.CodeOf(err); {
+	case peer.Overloaded(err) || code == CodeOverloaded:
 		return overloaded
-	}
-	if e, ok := errors.AsType[codeError](err); ok {
-		switch Code(e.Code()) {
-		case CodeOverloaded:
-			return overloaded
-		case CodeEpoch:
-			return away
-		}
-	}
-	if errors.Is(err, context.DeadlineExceeded) {
+	case code == peer.CodeEpoch:
+		return away
+	case errors.Is(err, context.DeadlineExceeded):
 		return tooSlow
-	}
-	if e, ok := errors.AsType[notSentError](err); ok && e.NotSent() {
+	case peer.NotSent(err):
 		return away
 	}
 	return odd

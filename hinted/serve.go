@@ -7,40 +7,25 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 )
 
-// Code is the kind of an error that a handler returns to another node. The numbers travel: append only.
-type Code uint16
-
-// The codes of this package's handlers.
+// The codes of this package's handlers, beside peer.CodeEpoch. The numbers travel: append only.
 const (
-	CodeEpoch      Code = 1 // this node is at another epoch, or does not know the sender as a member
-	CodeOverloaded Code = 2 // too many batches are being received
-	CodeBadRequest Code = 3
-	CodeFailed     Code = 4 // the marks could not be stored
+	CodeOverloaded peer.Code = 2 // too many batches are being received
+	CodeBadRequest peer.Code = 3
+	CodeFailed     peer.Code = 4 // the marks could not be stored
 )
-
-type codedError struct {
-	code Code
-	text string
-}
-
-func (e *codedError) Error() string { return e.text }
-func (e *codedError) Code() uint16  { return uint16(e.code) }
 
 // abreast is how many hints of one batch are merged, or deleted, at once: enough to share the store's fsyncs.
 const abreast = 64
 
-// Handler answers another node's call.
-type Handler = func(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error)
-
 // Handlers returns what answers the endpoints of this package. They work from New on, also without Start, and after
 // Close.
-func (w *Worker) Handlers() map[string]Handler {
-	return map[string]Handler{EndpointBatch: w.serveBatch, EndpointDropped: w.serveDropped}
+func (w *Worker) Handlers() map[string]peer.Handler {
+	return map[string]peer.Handler{EndpointBatch: w.serveBatch, EndpointDropped: w.serveDropped}
 }
 
 // meet brings this node to the sender's epoch and returns the live ones. It refuses what is older than the epoch that
@@ -49,18 +34,18 @@ func (w *Worker) meet(ctx context.Context, from ring.NodeID, epoch uint64) (*rin
 	e := w.deps.View.Epochs()
 	if e == nil || e.Newest().Epoch() < epoch {
 		if err := w.deps.View.Learn(ctx, from, epoch); err != nil {
-			return nil, &codedError{CodeEpoch, fmt.Sprintf("epoch %d is not known here: %v", epoch, err)}
+			return nil, peer.Refuse(peer.CodeEpoch, fmt.Sprintf("epoch %d is not known here: %v", epoch, err))
 		}
 		e = w.deps.View.Epochs()
 	}
 	if e == nil {
-		return nil, &codedError{CodeEpoch, "no layout is known here yet"}
+		return nil, peer.Refuse(peer.CodeEpoch, "no layout is known here yet")
 	}
 	if err := current(e, epoch); err != nil {
 		return nil, err
 	}
 	if !isMember(e, from) {
-		return nil, &codedError{CodeEpoch, "the sender is no member"}
+		return nil, peer.Refuse(peer.CodeEpoch, "the sender is no member")
 	}
 	return e, nil
 }
@@ -70,7 +55,7 @@ func current(e *ring.Epochs, epoch uint64) error {
 	if epoch >= e.Settled() {
 		return nil
 	}
-	return &codedError{CodeEpoch, fmt.Sprintf("epoch %d has settled here, the hint came by %d", e.Settled(), epoch)}
+	return peer.Refuse(peer.CodeEpoch, fmt.Sprintf("epoch %d has settled here, the hint came by %d", e.Settled(), epoch))
 }
 
 func (w *Worker) serveBatch(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
@@ -79,11 +64,11 @@ func (w *Worker) serveBatch(ctx context.Context, from ring.NodeID, body []byte) 
 		defer func() { <-w.serving }()
 	default:
 		w.met.refused.Inc()
-		return nil, &codedError{CodeOverloaded, "too many batches of hints at once"}
+		return nil, peer.Refuse(CodeOverloaded, "too many batches of hints at once")
 	}
 	m, err := decodeBatch(body)
 	if err != nil {
-		return nil, &codedError{CodeBadRequest, err.Error()}
+		return nil, peer.Refuse(CodeBadRequest, err.Error())
 	}
 	e, err := w.meet(ctx, from, m.epoch)
 	if err != nil {
@@ -136,7 +121,7 @@ func (w *Worker) receive(ctx context.Context, e *ring.Epochs, it *item) (status,
 func (w *Worker) serveDropped(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	m, err := decodeDropped(body)
 	if err != nil {
-		return nil, &codedError{CodeBadRequest, err.Error()}
+		return nil, peer.Refuse(CodeBadRequest, err.Error())
 	}
 	e, err := w.meet(ctx, from, m.epoch)
 	if err != nil {
@@ -144,11 +129,11 @@ func (w *Worker) serveDropped(ctx context.Context, from ring.NodeID, body []byte
 	}
 	for _, p := range m.partitions {
 		if p >= e.Partitions() {
-			return nil, &codedError{CodeBadRequest, fmt.Sprintf("partition %d of %d", p, e.Partitions())}
+			return nil, peer.Refuse(CodeBadRequest, fmt.Sprintf("partition %d of %d", p, e.Partitions()))
 		}
 	}
 	if err := w.deps.Receiver.MarkBehind(ctx, m.partitions); err != nil {
-		return nil, &codedError{CodeFailed, err.Error()}
+		return nil, peer.Refuse(CodeFailed, err.Error())
 	}
 	w.deps.Log.Warn("hints for this node were dropped; it is behind until an exchange", "peer", from, "partitions", len(m.partitions))
 	return encodeMarked(len(m.partitions)), nil

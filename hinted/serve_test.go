@@ -2,16 +2,15 @@ package hinted
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -128,19 +127,18 @@ func TestHandlersRefuse(t *testing.T) {
 		endpoint string
 		from     ring.NodeID
 		body     []byte
-		code     Code
+		code     peer.Code
 	}{
-		"a batch of another epoch":   {EndpointBatch, holder, batchOf(w, 2, ks...), CodeEpoch},
-		"a batch of a stranger":      {EndpointBatch, node(77), batchOf(w, 1, ks...), CodeEpoch},
+		"a batch of another epoch":   {EndpointBatch, holder, batchOf(w, 2, ks...), peer.CodeEpoch},
+		"a batch of a stranger":      {EndpointBatch, node(77), batchOf(w, 1, ks...), peer.CodeEpoch},
 		"a batch of garbage":         {EndpointBatch, holder, []byte("garbage"), CodeBadRequest},
-		"marks of another epoch":     {EndpointDropped, holder, marks(2, 1), CodeEpoch},
-		"marks of a stranger":        {EndpointDropped, node(77), marks(1, 1), CodeEpoch},
+		"marks of another epoch":     {EndpointDropped, holder, marks(2, 1), peer.CodeEpoch},
+		"marks of a stranger":        {EndpointDropped, node(77), marks(1, 1), peer.CodeEpoch},
 		"marks of no such partition": {EndpointDropped, holder, marks(1, 1, 16), CodeBadRequest},
 		"no bytes at all":            {EndpointDropped, holder, nil, CodeBadRequest},
 	} {
 		_, err := h[c.endpoint](t.Context(), c.from, c.body)
-		var coded *codedError
-		if !errors.As(err, &coded) || coded.code != c.code {
+		if peer.CodeOf(err) != c.code {
 			t.Errorf("%s: %v, want code %d", name, err, c.code)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -269,7 +270,7 @@ type world struct {
 	flying   map[ring.NodeID]int
 	most     int // targets with a call in flight at once
 	twice    bool
-	handlers map[ring.NodeID]map[string]Handler
+	handlers map[ring.NodeID]map[string]peer.Handler
 	replicas map[ring.NodeID]*targetCopy
 }
 
@@ -291,7 +292,7 @@ func newWorld(t testing.TB, members int) *world {
 	w := &world{
 		t: t, start: time.Now(), store: newStore(), layout: layout(t, 1, members), alive: map[ring.NodeID]bool{},
 		latency: time.Millisecond, flying: map[ring.NodeID]int{},
-		handlers: map[ring.NodeID]map[string]Handler{}, replicas: map[ring.NodeID]*targetCopy{},
+		handlers: map[ring.NodeID]map[string]peer.Handler{}, replicas: map[ring.NodeID]*targetCopy{},
 	}
 	for i := range members {
 		id := node(i)

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/spread"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -59,7 +60,7 @@ func New(d Deps) (*Registry, error) {
 }
 
 // Handlers returns what answers the endpoints of this package.
-func (g *Registry) Handlers() map[string]spread.Handler {
+func (g *Registry) Handlers() map[string]peer.Handler {
 	handlers := g.Table.Handlers()
 	handlers[EndpointHeld] = g.handleHeld
 	return handlers

@@ -78,8 +78,8 @@ type Cluster struct {
 	running     sync.WaitGroup
 }
 
-// peer is what this node knows about another one.
-type peer struct {
+// remote is what this node knows about another one.
+type remote struct {
 	peerRecord
 	heard bool // in this process's time; meta is set
 	alive bool
@@ -148,7 +148,7 @@ func New(cfg Config) (*Cluster, error) {
 		fatal:      make(chan error, 1),
 		startTable: startTable{seen: map[ring.NodeID]uint64{}, frames: map[ring.NodeID]uint64{}},
 		peerTable: peerTable{
-			peers: map[ring.NodeID]*peer{}, copies: map[ring.NodeID]refusedStart{}, bodies: map[ring.NodeID]*body{}, want: map[string]bool{}, logged: map[string]time.Time{},
+			peers: map[ring.NodeID]*remote{}, copies: map[ring.NodeID]refusedStart{}, bodies: map[ring.NodeID]*body{}, want: map[string]bool{}, logged: map[string]time.Time{},
 		},
 		voterState: voterState{greeted: map[ring.NodeID][]uint64{}, metSince: map[ring.NodeID]uint64{}, meeting: map[ring.NodeID]bool{}},
 		epochView:  epochView{changed: make(chan struct{})},

@@ -243,7 +243,7 @@ func (c *Cluster) outsider() string {
 }
 
 // liveNamed finds the one live node of a name. It returns nil when there is none and a problem when there are several.
-func (c *Cluster) liveNamed(name string) (found *peer, problem string) {
+func (c *Cluster) liveNamed(name string) (found *remote, problem string) {
 	for _, p := range c.peers {
 		if !p.alive || !p.heard || p.Name != name {
 			continue
@@ -274,7 +274,7 @@ func (c *Cluster) unlisted() (out []string) {
 }
 
 // difference says in words how a founder's settings differ from this node's.
-func (c *Cluster) difference(p *peer) string {
+func (c *Cluster) difference(p *remote) string {
 	b := c.bodies[p.ID]
 	if b == nil {
 		c.want[p.GossipAddr] = true

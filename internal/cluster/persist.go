@@ -304,7 +304,7 @@ func (c *Cluster) loadPeers() {
 			known = c.state.member(p.ID)
 		}
 		if known && p.ID != c.cfg.Self {
-			c.peers[p.ID] = &peer{peerRecord: p}
+			c.peers[p.ID] = &remote{peerRecord: p}
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/paxos"
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -23,12 +24,9 @@ type Caller interface {
 	Call(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error)
 }
 
-// Handler answers another node's call.
-type Handler = func(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error)
-
 // Handlers are what this node serves to others, by endpoint. They work from New on.
-func (c *Cluster) Handlers() map[string]Handler {
-	return map[string]Handler{
+func (c *Cluster) Handlers() map[string]peer.Handler {
+	return map[string]peer.Handler{
 		EndpointLive: c.serveLive, EndpointNews: c.serveNews, EndpointVote: c.serveVote, EndpointJoin: c.serveJoin,
 		EndpointForce: c.serveForce, EndpointFrame: c.serveFrame, EndpointWithdraw: c.serveWithdraw,
 	}

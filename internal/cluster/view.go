@@ -57,7 +57,7 @@ func (c *Cluster) applyNode(id ring.NodeID, e nodeEvent, now time.Time) (Event, 
 			c.counts.dropped.Add(1)
 			return Event{}, false
 		}
-		p = &peer{since: now}
+		p = &remote{since: now}
 		c.peers[id] = p
 	}
 	wasAlive, before := p.alive, p.meta
@@ -188,7 +188,7 @@ func (c *Cluster) stopServingLocked(reason string) {
 
 // peerTable is what gossip shows of this node and of others.
 type peerTable struct {
-	peers        map[ring.NodeID]*peer
+	peers        map[ring.NodeID]*remote
 	copies       map[ring.NodeID]refusedStart
 	dirty        bool // peers changed since they were stored
 	bodies       map[ring.NodeID]*body
@@ -213,7 +213,7 @@ func (c *Cluster) quiet(what string, now time.Time) bool {
 }
 
 // outlived reports whether a peer was a member and is none any more: removed for ever, or it has left and stopped.
-func (c *Cluster) outlived(id ring.NodeID, p *peer) bool {
+func (c *Cluster) outlived(id ring.NodeID, p *remote) bool {
 	return c.layout != nil && (slices.Contains(c.layout.Removed, id) || !p.alive && p.heard && p.meta.Epoch > 0)
 }
 

@@ -15,7 +15,7 @@ func TestAProcessThatGoesBackWithItsDiskIsTakenForACopy(t *testing.T) {
 		time.Sleep(10 * time.Second) // the others hear how far the journal of c is
 		c := nodes[2]
 		starts, hello, snapshot := slices.Clone(c.starts), slices.Clone(c.Hello()), cfgs[2].State.(*memState).copy()
-		told := map[*Cluster]peer{}
+		told := map[*Cluster]remote{}
 		c.mu.Lock()
 		for _, n := range nodes[:2] {
 			told[n] = *c.peers[n.cfg.Self]

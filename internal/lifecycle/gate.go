@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -87,17 +88,14 @@ func (g *Gate) Current() error {
 	return nil
 }
 
-// handler answers another node's call.
-type handler = func(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error)
-
 // IfCurrent returns a handler that refuses calls while Current fails. An older copy must not exchange keys or enter reap
 // rounds. Nor may it report its rounds: a node that begins in too early a round accepts old objects.
-func (g *Gate) IfCurrent(h handler) handler { return guarded(g.Current, h) }
+func (g *Gate) IfCurrent(h peer.Handler) peer.Handler { return guarded(g.Current, h) }
 
 // IfWritable returns a handler that refuses calls while Writable fails.
-func (g *Gate) IfWritable(h handler) handler { return guarded(g.Writable, h) }
+func (g *Gate) IfWritable(h peer.Handler) peer.Handler { return guarded(g.Writable, h) }
 
-func guarded(check func() error, h handler) handler {
+func guarded(check func() error, h peer.Handler) peer.Handler {
 	return func(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 		if err := check(); err != nil {
 			return nil, err

@@ -408,16 +408,16 @@ func (n *Node) reaping() reaper.Options {
 // route registers what this node answers other nodes.
 func (n *Node) route() {
 	for endpoint, h := range n.coordinator.Handlers() {
-		n.transport.Handle(endpoint, transport.Handler(h))
+		n.transport.Handle(endpoint, h)
 	}
 	for endpoint, e := range n.coordinator.FastHandlers() {
-		n.transport.HandleFast(endpoint, transport.FastHandler(e))
+		n.transport.HandleFast(endpoint, e)
 	}
 	for endpoint, h := range n.syncer.Handlers() {
 		if endpoint == antientropy.EndpointObjects {
 			h = n.gate.IfWritable(h)
 		}
-		n.transport.Handle(endpoint, n.gate.IfCurrent(transport.Handler(h)))
+		n.transport.Handle(endpoint, n.gate.IfCurrent(h))
 	}
 	for endpoint, h := range n.reaper.Handlers() {
 		n.transport.Handle(endpoint, n.gate.IfCurrent(h))

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -27,7 +27,7 @@ type Reaper struct {
 	deps     Deps
 	opt      Options
 	watch    *watch
-	handlers map[string]Handler
+	handlers map[string]peer.Handler
 	locks    [lockCount]chan struct{}
 
 	mu         sync.Mutex

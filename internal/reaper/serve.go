@@ -6,20 +6,17 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 )
 
 // ErrEpoch: the request is of another layout than the one this node knows, or of no member of it.
 var ErrEpoch = errors.New("reaping under another layout")
 
-// Handler answers another node's call.
-type Handler = func(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error)
-
 // Handlers returns what answers the endpoints of this package. They work whether or not the driver was started.
-func (r *Reaper) Handlers() map[string]Handler {
-	return map[string]Handler{
+func (r *Reaper) Handlers() map[string]peer.Handler {
+	return map[string]peer.Handler{
 		EndpointConfirm: r.handleConfirm,
 		EndpointEnter:   r.handleEnter,
 		EndpointRemove:  r.handleRemove,

@@ -8,8 +8,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -89,7 +89,7 @@ type write struct {
 type node struct {
 	store   *memStore
 	reaper  *Reaper
-	handler map[string]Handler
+	handler map[string]peer.Handler
 	entered int  // how often its reaper's code is on the stack
 	fenced  bool // it was rolled back and takes no part any more
 	backup  *disk

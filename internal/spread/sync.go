@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -29,12 +30,9 @@ const (
 	maxPages    = 10_000 // of one peer; more than there can be
 )
 
-// Handler answers another node's call.
-type Handler = func(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error)
-
 // Handlers returns what answers the endpoints of the table.
-func (t *Table[R]) Handlers() map[string]Handler {
-	return map[string]Handler{
+func (t *Table[R]) Handlers() map[string]peer.Handler {
+	return map[string]peer.Handler{
 		t.kind.Endpoints + endpointPut:    t.handlePut,
 		t.kind.Endpoints + endpointDigest: t.handleDigest,
 		t.kind.Endpoints + endpointAll:    t.handleAll,

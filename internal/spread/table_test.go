@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/spread"
 	"github.com/dunlindb/dunlin/internal/spread/testnet"
 	"github.com/dunlindb/dunlin/internal/wire"
@@ -183,7 +184,7 @@ func TestMalformedPages(t *testing.T) {
 	} {
 		w := testnet.New(2)
 		reader := start(t, w, 1)
-		w.Serve(2, map[string]spread.Handler{
+		w.Serve(2, map[string]peer.Handler{
 			"notes.digest": func(context.Context, ring.NodeID, []byte) ([]byte, error) { return nil, nil },
 			"notes.all":    func(context.Context, ring.NodeID, []byte) ([]byte, error) { return answer, nil },
 		})

@@ -57,7 +57,7 @@ func (t *Transport) check(r request) error {
 }
 
 // live is the session, if there is one that leads where the peer is.
-func (p *peer) live() *session {
+func (p *remote) live() *session {
 	addr, known := p.t.opt.Lookup(p.id)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -68,7 +68,7 @@ func (p *peer) live() *session {
 }
 
 // startAnew makes the call on a goroutine, since it has to wait for a connection. The call has entered.
-func (p *peer) startAnew(r request, limit time.Duration, done func([]byte, error)) (cancel func()) {
+func (p *remote) startAnew(r request, limit time.Duration, done func([]byte, error)) (cancel func()) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	if !p.t.spawn(func() {
 		defer cancel()

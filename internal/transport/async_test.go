@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -35,7 +36,7 @@ func once(t *testing.T, what string, times *atomic.Int32) {
 
 func TestCallAsync(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
-		w.node(2, map[string]Handler{"fail": func(context.Context, ring.NodeID, []byte) ([]byte, error) { return nil, coded(7) }})
+		w.node(2, map[string]peer.Handler{"fail": func(context.Context, ring.NodeID, []byte) ([]byte, error) { return nil, coded(7) }})
 		a := w.node(1, nil)
 		for i := range 3 { // the first one waits for a connection
 			got, times, cancel := async(a, nodeID(2), "echo", []byte("ping"), time.Second)
@@ -74,7 +75,7 @@ func TestCallAsyncEnds(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		ended := make(chan error, 2)
 		entered := make(chan struct{}, 2)
-		w.node(2, map[string]Handler{"hang": func(ctx context.Context, _ ring.NodeID, _ []byte) ([]byte, error) {
+		w.node(2, map[string]peer.Handler{"hang": func(ctx context.Context, _ ring.NodeID, _ []byte) ([]byte, error) {
 			entered <- struct{}{}
 			<-ctx.Done()
 			ended <- ctx.Err()

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -34,7 +35,7 @@ func TestHandlerSeesCallerAndOwnsBody(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		var kept []byte
 		var from ring.NodeID
-		w.node(2, map[string]Handler{"keep": func(_ context.Context, peer ring.NodeID, body []byte) ([]byte, error) {
+		w.node(2, map[string]peer.Handler{"keep": func(_ context.Context, peer ring.NodeID, body []byte) ([]byte, error) {
 			kept, from = body, peer
 			return nil, nil
 		}})
@@ -77,7 +78,7 @@ func TestConcurrentCallersShareOneConnection(t *testing.T) {
 
 func TestAnswersOutOfOrder(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
-		w.node(2, map[string]Handler{"wait": func(ctx context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+		w.node(2, map[string]peer.Handler{"wait": func(ctx context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
 			time.Sleep(time.Duration(body[0]) * time.Millisecond)
 			return body, nil
 		}})
@@ -107,10 +108,10 @@ func (c coded) Error() string { return strings.Repeat("x", maxText+1000) }
 
 func TestHandlerErrors(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
-		fail := func(err error) Handler {
+		fail := func(err error) peer.Handler {
 			return func(context.Context, ring.NodeID, []byte) ([]byte, error) { return []byte("ignored"), err }
 		}
-		w.node(2, map[string]Handler{
+		w.node(2, map[string]peer.Handler{
 			"coded":    fail(fmt.Errorf("while working: %w", coded(42))),
 			"plain":    fail(errors.New("plain trouble")),
 			"reserved": fail(coded(CodeOverloaded)),
@@ -159,7 +160,7 @@ func TestDeadlineTravels(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		var left time.Duration
 		ended := make(chan error, 1)
-		w.node(2, map[string]Handler{
+		w.node(2, map[string]peer.Handler{
 			"left": func(ctx context.Context, _ ring.NodeID, _ []byte) ([]byte, error) {
 				deadline, _ := ctx.Deadline()
 				left = time.Until(deadline)
@@ -218,7 +219,7 @@ func TestExpiredWorkIsDropped(t *testing.T) {
 func TestCancelReachesTheHandler(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		entered, ended := make(chan struct{}), make(chan error, 1)
-		w.node(2, map[string]Handler{"hang": func(ctx context.Context, _ ring.NodeID, _ []byte) ([]byte, error) {
+		w.node(2, map[string]peer.Handler{"hang": func(ctx context.Context, _ ring.NodeID, _ []byte) ([]byte, error) {
 			close(entered)
 			<-ctx.Done()
 			ended <- ctx.Err()

@@ -16,7 +16,7 @@
 //
 // Deadlines travel as the time that is left, since clocks of nodes differ. The handshake (see handshake.go) is
 // versioned and, with a secret, proves to both sides that the other one knows it. Frames are then inside TLS, unless the
-// peer is of a release that cannot encrypt. Without a secret they are neither signed nor encrypted.
+// remote is of a release that cannot encrypt. Without a secret they are neither signed nor encrypted.
 //
 // Invariants:
 //   - Nothing queues without a bound: calls in flight per peer, handlers at once and the bytes they hold, bytes

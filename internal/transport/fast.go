@@ -2,22 +2,15 @@ package transport
 
 import (
 	"sync/atomic"
-	"time"
 
-	"github.com/dunlindb/dunlin/ring"
+	"github.com/dunlindb/dunlin/internal/peer"
 )
-
-// FastHandler answers requests of an endpoint without a goroutine and a context of their own. It is asked first, on the goroutine that
-// reads the connection, and so must not block. It reports false, and keeps nothing, if the request needs the endpoint's
-// Handler. Otherwise it calls reply once, then or later, on any goroutine; reply does not block. left is what the caller
-// still waits; that it gave up is not told. The rest is as with Handler.
-type FastHandler func(from ring.NodeID, body []byte, left time.Duration, reply func(answer []byte, err error)) bool
 
 // maxEarly bounds the requests that are worth it: taking a larger one apart would keep others waiting.
 const maxEarly = 64 << 10
 
 // HandleFast registers a FastHandler, which is asked before the handler of the endpoint. It panics if there is no handler, and after Start.
-func (t *Transport) HandleFast(endpoint string, e FastHandler) {
+func (t *Transport) HandleFast(endpoint string, e peer.FastHandler) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.started || t.handlers[endpoint] == nil || e == nil {
@@ -35,7 +28,7 @@ type receipt struct {
 }
 
 // try reports whether the request was taken. A panic is an answer, too.
-func (r *receipt) try(early FastHandler, f *frame) (taken bool) {
+func (r *receipt) try(early peer.FastHandler, f *frame) (taken bool) {
 	defer func() {
 		if v := recover(); v != nil {
 			taken = true

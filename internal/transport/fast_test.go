@@ -8,11 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
 // early starts node 2 with an endpoint that is asked early; its handler answers "handler".
-func (w *world) early(e FastHandler) *Transport {
+func (w *world) early(e peer.FastHandler) *Transport {
 	w.t.Helper()
 	tr := w.make(2, nil)
 	tr.Handle("echo", echo)

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/peer"
 )
 
 func TestRestartAtNewAddress(t *testing.T) {
@@ -39,7 +41,7 @@ func TestNewAddressReplacesLiveConnection(t *testing.T) {
 		h, release, waiting := hang()
 		defer release()
 		a := w.node(1, nil)
-		w.node(2, map[string]Handler{"hang": h})
+		w.node(2, map[string]peer.Handler{"hang": h})
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			_, err := a.Call(t.Context(), nodeID(2), "hang", nil)
@@ -62,7 +64,7 @@ func TestCutMidRequestIsNotNotSent(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		h, release, _ := hang()
 		defer release()
-		w.node(2, map[string]Handler{"hang": h})
+		w.node(2, map[string]peer.Handler{"hang": h})
 		a := w.node(1, nil)
 		var wg sync.WaitGroup
 		for range 5 {
@@ -235,7 +237,7 @@ func TestBlackHoleIsNoticed(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		h, release, _ := hang()
 		defer release()
-		b := w.node(2, map[string]Handler{"hang": h})
+		b := w.node(2, map[string]peer.Handler{"hang": h})
 		a := w.node(1, nil)
 		mustEcho(t, a, nodeID(2))
 		time.Sleep(time.Hour) // an idle connection stays

@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -105,7 +106,7 @@ func TestHostileFramesEndTheConnection(t *testing.T) {
 			bubble(t, func(t *testing.T, w *world) {
 				h, release, waiting := hang()
 				defer release()
-				b := w.node(2, map[string]Handler{"hang": h})
+				b := w.node(2, map[string]peer.Handler{"hang": h})
 				conn := forge(t, w)
 				defer conn.Close()
 				if _, err := conn.Write(raw); err != nil {

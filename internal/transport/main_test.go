@@ -10,8 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/dunlindb/dunlin/ring"
 	"go.uber.org/goleak"
+
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/ring"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -74,7 +76,7 @@ func (w *world) start(tr *Transport) *Transport {
 }
 
 // node starts node n with an endpoint "echo" and the given others.
-func (w *world) node(n byte, handlers map[string]Handler) *Transport {
+func (w *world) node(n byte, handlers map[string]peer.Handler) *Transport {
 	w.t.Helper()
 	tr := w.make(n, nil)
 	tr.Handle("echo", echo)

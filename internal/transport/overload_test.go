@@ -9,11 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
 // hang returns a handler that waits for its release or its context, and how many wait.
-func hang() (h Handler, release func(), waiting *atomic.Int32) {
+func hang() (h peer.Handler, release func(), waiting *atomic.Int32) {
 	c := make(chan struct{})
 	waiting = new(atomic.Int32)
 	return func(ctx context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
@@ -31,7 +32,7 @@ func hang() (h Handler, release func(), waiting *atomic.Int32) {
 func TestOverloadAtTheCaller(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		h, release, _ := hang()
-		w.node(2, map[string]Handler{"hang": h})
+		w.node(2, map[string]peer.Handler{"hang": h})
 		a := w.start(w.make(1, func(o *Options) { o.MaxInFlight = 3 }))
 		var wg sync.WaitGroup
 		for range 3 {

@@ -16,8 +16,8 @@ const (
 	backoffLast  = 500 * time.Millisecond
 )
 
-// peer is what the caller's side knows about one node: its session, the dial under way, or when to try again.
-type peer struct {
+// remote is what the caller's side knows about one node: its session, the dial under way, or when to try again.
+type remote struct {
 	t        *Transport
 	id       ring.NodeID
 	inFlight atomic.Int64
@@ -41,7 +41,7 @@ type dial struct {
 
 // call finds a session and uses it. If the session ends before any of the request is written, a new one is
 // tried, once.
-func (p *peer) call(ctx context.Context, r request) ([]byte, error) {
+func (p *remote) call(ctx context.Context, r request) ([]byte, error) {
 	if !p.enter() {
 		return nil, r.failText(KindOverloaded, true, tooManyCalls)
 	}
@@ -50,7 +50,7 @@ func (p *peer) call(ctx context.Context, r request) ([]byte, error) {
 }
 
 // enter counts one more call, if there may be one.
-func (p *peer) enter() bool {
+func (p *remote) enter() bool {
 	if p.inFlight.Add(1) > int64(p.t.opt.MaxInFlight) {
 		p.leave()
 		return false
@@ -58,10 +58,10 @@ func (p *peer) enter() bool {
 	return true
 }
 
-func (p *peer) leave() { p.inFlight.Add(-1) }
+func (p *remote) leave() { p.inFlight.Add(-1) }
 
 // try is call for one that has entered.
-func (p *peer) try(ctx context.Context, r request) ([]byte, error) {
+func (p *remote) try(ctx context.Context, r request) ([]byte, error) {
 	for attempt := 0; ; attempt++ {
 		s, err := p.connect(ctx, r)
 		if err != nil {
@@ -81,7 +81,7 @@ func neverSent(err error) bool {
 }
 
 // connect returns the live session, or waits for a dial, or fails at once while the last failure is fresh.
-func (p *peer) connect(ctx context.Context, r request) (*session, error) {
+func (p *remote) connect(ctx context.Context, r request) (*session, error) {
 	addr, known := p.t.opt.Lookup(p.id)
 	p.mu.Lock()
 	if s := p.session; s != nil && s.cause() == nil {
@@ -131,7 +131,7 @@ func (p *peer) connect(ctx context.Context, r request) (*session, error) {
 
 // run dials, shakes hands, and hands the session over to the callers that wait. It then is the reader of the
 // session.
-func (p *peer) run(d *dial) {
+func (p *remote) run(d *dial) {
 	l, err := p.t.connect(p.id, d.addr)
 	p.mu.Lock()
 	current := p.dial == d
@@ -174,13 +174,13 @@ func backoff(failures int) time.Duration {
 }
 
 // heard lets the next call dial at once: the peer has just connected by itself, so it is back.
-func (p *peer) heard() {
+func (p *remote) heard() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.failures, p.next = 0, time.Time{}
 }
 
-func (p *peer) failed(err error) *Error {
+func (p *remote) failed(err error) *Error {
 	r := request{to: p.id}
 	var no *refusal
 	switch {
@@ -199,7 +199,7 @@ func (p *peer) failed(err error) *Error {
 }
 
 // drop ends the session, and makes a dial under way of no use.
-func (p *peer) drop(reason error) {
+func (p *remote) drop(reason error) {
 	p.mu.Lock()
 	s := p.session
 	p.session, p.dial = nil, nil

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/wire"
 )
 
@@ -137,7 +138,7 @@ type job struct {
 	in      *inbound
 	ctx     context.Context
 	cancel  context.CancelFunc
-	handler Handler
+	handler peer.Handler
 	frame   frame
 	size    int // what it takes of the gate's bytes
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -16,7 +17,7 @@ func TestDisconnect(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		h, release, waiting := hang()
 		defer release()
-		a, b := w.node(1, map[string]Handler{"hang": h}), w.node(2, map[string]Handler{"hang": h})
+		a, b := w.node(1, map[string]peer.Handler{"hang": h}), w.node(2, map[string]peer.Handler{"hang": h})
 		var wg sync.WaitGroup
 		for _, side := range []struct {
 			from *Transport
@@ -48,8 +49,8 @@ func TestCloseFailsCallsAndAnswersTheServed(t *testing.T) {
 			time.Sleep(time.Second)
 			return body, ctx.Err()
 		}
-		a, b := w.node(1, nil), w.node(2, map[string]Handler{"slow": slow, "hang": h})
-		c := w.node(3, map[string]Handler{"hang": h})
+		a, b := w.node(1, nil), w.node(2, map[string]peer.Handler{"slow": slow, "hang": h})
+		c := w.node(3, map[string]peer.Handler{"hang": h})
 		mustEcho(t, a, nodeID(2))
 		var wg sync.WaitGroup
 		wg.Go(func() { mustCall(t, a, nodeID(2), "slow", []byte("served to the end")) })
@@ -85,7 +86,7 @@ func TestHandlersCallWhileClosing(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		w.node(3, nil)
 		var b *Transport
-		b = w.node(2, map[string]Handler{"relay": func(ctx context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+		b = w.node(2, map[string]peer.Handler{"relay": func(ctx context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
 			time.Sleep(time.Second)
 			return b.Call(ctx, nodeID(3), "echo", body)
 		}})
@@ -104,7 +105,7 @@ func TestCloseIsBounded(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		stuck, obedient := make(chan struct{}), make(chan struct{})
 		defer close(stuck)
-		b := w.node(2, map[string]Handler{
+		b := w.node(2, map[string]peer.Handler{
 			"stuck": func(context.Context, ring.NodeID, []byte) ([]byte, error) { <-stuck; return nil, nil },
 			"obedient": func(ctx context.Context, _ ring.NodeID, _ []byte) ([]byte, error) {
 				<-ctx.Done()

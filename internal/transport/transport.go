@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -31,14 +32,6 @@ const (
 	stopTimeout  = 3 * time.Second
 	flushTimeout = time.Second
 )
-
-// Handler serves one endpoint. ctx ends at the caller's deadline, when the caller gives up, when the connection
-// is lost, or at the end of Close; from then on no answer is sent. from is the peer's id, which is proved if a
-// secret is set. body belongs to the handler; no bytes arrive as nil. The answer is copied before the handler's
-// place is given back, so a handler may return memory that others read. An error travels as its code (see
-// CodeReserved) and at most 4 KiB of its text. Handlers run concurrently, also those of one caller, in no
-// order.
-type Handler func(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error)
 
 // Options configure a Transport. Self, Network, Listen and Lookup are required.
 type Options struct {
@@ -106,8 +99,8 @@ func (o *Options) fill() error {
 type Transport struct {
 	opt      Options
 	shaker   shaker
-	handlers map[string]Handler
-	early    map[string]FastHandler
+	handlers map[string]peer.Handler
+	early    map[string]peer.FastHandler
 	gate     *gate
 	workers  *workers
 
@@ -120,7 +113,7 @@ type Transport struct {
 	started  bool
 	closed   bool
 	listener net.Listener
-	peers    map[ring.NodeID]*peer
+	peers    map[ring.NodeID]*remote
 	sessions map[*session]struct{}
 	inbounds map[ring.NodeID]*inbound // one per peer: a newer connection replaces the older
 	shaking  int
@@ -137,10 +130,10 @@ func New(o Options) (*Transport, error) {
 	t := &Transport{
 		opt:      o,
 		shaker:   newShaker(o),
-		handlers: make(map[string]Handler),
-		early:    make(map[string]FastHandler),
+		handlers: make(map[string]peer.Handler),
+		early:    make(map[string]peer.FastHandler),
 		gate:     newGate(o.MaxServing, maxServingFrames*int64(o.MaxFrame)),
-		peers:    make(map[ring.NodeID]*peer),
+		peers:    make(map[ring.NodeID]*remote),
 		sessions: make(map[*session]struct{}),
 		inbounds: make(map[ring.NodeID]*inbound),
 		warned:   make(map[string]time.Time),
@@ -153,7 +146,7 @@ func New(o Options) (*Transport, error) {
 
 // Handle registers the handler of an endpoint, a name of 1 to 64 bytes. It panics if the name is bad or taken,
 // and after Start.
-func (t *Transport) Handle(endpoint string, h Handler) {
+func (t *Transport) Handle(endpoint string, h peer.Handler) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
@@ -218,7 +211,7 @@ func (t *Transport) Call(ctx context.Context, to ring.NodeID, endpoint string, b
 }
 
 // peer returns nil if the transport does not run.
-func (t *Transport) peer(id ring.NodeID) *peer {
+func (t *Transport) peer(id ring.NodeID) *remote {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.started || t.closed {
@@ -226,7 +219,7 @@ func (t *Transport) peer(id ring.NodeID) *peer {
 	}
 	p := t.peers[id]
 	if p == nil {
-		p = &peer{t: t, id: id}
+		p = &remote{t: t, id: id}
 		t.peers[id] = p
 	}
 	return p

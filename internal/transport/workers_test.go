@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -26,7 +27,7 @@ func running(function string) int {
 
 func TestWorkersServeOneAfterTheOther(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
-		w.node(2, map[string]Handler{
+		w.node(2, map[string]peer.Handler{
 			"who":   func(context.Context, ring.NodeID, []byte) ([]byte, error) { return []byte(goroutine()), nil },
 			"panic": func(context.Context, ring.NodeID, []byte) ([]byte, error) { panic("on purpose") },
 		})
@@ -52,7 +53,7 @@ func TestWorkersServeOneAfterTheOther(t *testing.T) {
 func TestWorkersDoNotPileUp(t *testing.T) {
 	bubble(t, func(t *testing.T, w *world) {
 		h, release, waiting := hang()
-		b := w.node(2, map[string]Handler{"hang": h})
+		b := w.node(2, map[string]peer.Handler{"hang": h})
 		a := w.node(1, nil)
 		const calls = 3 * maxIdleWorkers
 		var wg sync.WaitGroup

@@ -38,7 +38,8 @@ var floors = map[string]int{
 	"internal/session":          2, // pure: what a client has seen
 	"internal/crdt":             2, // pure: values that merge by themselves
 	"internal/replica":          2, // what replicas hold and say: the words of the floors above
-	"internal/spread":           2,
+	"internal/peer":             2, // what any protocol needs to call other nodes
+	"internal/spread":           3,
 	"internal/spread/testnet":   4, // for tests
 	"internal/storage":          3,
 	"internal/transport":        3,
@@ -75,8 +76,11 @@ func whole(pkg string) string {
 	return pkg
 }
 
-// protocols know the floors below them only through interfaces of their own.
+// protocols know disk, network and members only through interfaces of their own.
 var protocols = []string{"coordinator", "internal/buckets", "internal/access", "hinted", "antientropy", "internal/reaper"}
+
+// adapted are the packages that a protocol must not import: internal/node connects them.
+var adapted = []string{"internal/storage", "internal/transport", "internal/cluster"}
 
 // owners are the only packages that may import a library, so that it can be replaced, and distrusted, in one place.
 var owners = map[string][]string{
@@ -171,7 +175,7 @@ func TestPackagesImportOnlyLowerFloors(t *testing.T) {
 			if to >= floor && !s.test() {
 				t.Errorf("%s (floor %d) imports %s (floor %d)", s.file, floor, own, to)
 			}
-			if slices.Contains(protocols, s.pkg) && to == floors["internal/storage"] {
+			if slices.Contains(protocols, s.pkg) && slices.Contains(adapted, whole(own)) {
 				t.Errorf("%s: a protocol imports %s; declare an interface instead", s.file, own)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/spread"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -52,7 +53,7 @@ type Network struct {
 	disks []*Disk
 
 	mu       sync.Mutex
-	handlers map[ring.NodeID]map[string]spread.Handler
+	handlers map[ring.NodeID]map[string]peer.Handler
 	side     map[ring.NodeID]bool // of a cut
 	noticed  bool                 // by those who ask who is alive
 	hang     map[ring.NodeID]bool
@@ -61,7 +62,7 @@ type Network struct {
 
 // New returns a network of n nodes, which answer once they serve.
 func New(n int) *Network {
-	w := &Network{handlers: map[ring.NodeID]map[string]spread.Handler{}, hang: map[ring.NodeID]bool{}, calls: map[string]int{}}
+	w := &Network{handlers: map[ring.NodeID]map[string]peer.Handler{}, hang: map[ring.NodeID]bool{}, calls: map[string]int{}}
 	for range n {
 		w.disks = append(w.disks, &Disk{Data: map[string][]byte{}})
 	}
@@ -95,7 +96,7 @@ func (w *Network) Deps(i int) spread.Deps {
 }
 
 // Serve has the i-th node answer others.
-func (w *Network) Serve(i int, handlers map[string]spread.Handler) {
+func (w *Network) Serve(i int, handlers map[string]peer.Handler) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.handlers[ID(i)] = handlers

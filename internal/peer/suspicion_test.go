@@ -1,4 +1,4 @@
-package coordinator
+package peer
 
 import (
 	"context"
@@ -8,10 +8,10 @@ import (
 	"github.com/dunlindb/dunlin/ring"
 )
 
-// Whoever is suspected while it is just found to be well is not suspected for ever: nobody would ask it again.
+// A peer that becomes suspected just as its watch ends gets a new watch. Otherwise it would stay suspected for ever.
 func TestSuspicionBesideAnAnswer(t *testing.T) {
 	var watches sync.WaitGroup
-	h := newHealth(func(context.Context, ring.NodeID) error { return nil }, func(f func(context.Context)) {
+	h := newSuspicion(func(context.Context, ring.NodeID) error { return nil }, func(f func(context.Context)) {
 		watches.Go(func() { f(t.Context()) })
 	})
 	id := ring.NodeID{1}

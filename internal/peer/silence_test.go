@@ -1,4 +1,4 @@
-package coordinator
+package peer
 
 import (
 	"testing"
@@ -8,7 +8,7 @@ import (
 	"github.com/dunlindb/dunlin/ring"
 )
 
-// Who answers something now and then is not doubted, however much is to be answered; who has fallen silent is, soon.
+// A peer that answers now and then is not doubted, however many calls are open. A peer that falls silent is.
 func TestSilenceIsDoubted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		doubts := make(chan time.Duration, 10)
@@ -18,21 +18,21 @@ func TestSilenceIsDoubted(t *testing.T) {
 		for range 10 {
 			s.called(id)
 			s.called(id)
-			time.Sleep(slowCall - time.Millisecond)
+			time.Sleep(SlowCall - time.Millisecond)
 			s.ended(id)
 		}
 		last := time.Since(begin)
 		if len(doubts) > 0 {
 			t.Errorf("doubted after %v", <-doubts)
 		}
-		time.Sleep(slowCall)
-		if synctest.Wait(); len(doubts) != 1 || <-doubts != last+slowCall {
+		time.Sleep(SlowCall)
+		if synctest.Wait(); len(doubts) != 1 || <-doubts != last+SlowCall {
 			t.Error("not doubted in time")
 		}
 		for range 10 {
 			s.ended(id)
 		}
-		time.Sleep(10 * slowCall)
+		time.Sleep(10 * SlowCall)
 		synctest.Wait()
 		s.mu.Lock()
 		defer s.mu.Unlock()

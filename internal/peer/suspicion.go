@@ -1,0 +1,107 @@
+package peer
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/dunlindb/dunlin/ring"
+)
+
+const (
+	pingTimeout  = 500 * time.Millisecond
+	pingPause    = 200 * time.Millisecond
+	pingMaxPause = 500 * time.Millisecond // a ping costs little, and each pause may keep requests refused
+)
+
+// suspicion holds the peers that do not answer. A peer is suspected if its connection cannot be made, or if it misses two
+// pings. It stays suspected until it answers, and requests do not wait for it meanwhile.
+type suspicion struct {
+	ping func(ctx context.Context, id ring.NodeID) error
+	run  func(func(ctx context.Context)) // starts a goroutine that the owner waits for
+
+	mu       sync.Mutex
+	suspects map[ring.NodeID]bool
+	watched  map[ring.NodeID]bool
+	changed  chan struct{} // closed when a peer becomes suspected
+}
+
+func newSuspicion(ping func(context.Context, ring.NodeID) error, run func(func(context.Context))) *suspicion {
+	return &suspicion{
+		ping: ping, run: run, suspects: make(map[ring.NodeID]bool), watched: make(map[ring.NodeID]bool),
+		changed: make(chan struct{}),
+	}
+}
+
+func (s *suspicion) suspected(id ring.NodeID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.suspects[id]
+}
+
+func (s *suspicion) next() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.changed
+}
+
+// clear ends the suspicion of a peer that has answered.
+func (s *suspicion) clear(id ring.NodeID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.suspects, id)
+}
+
+// suspect marks a peer that could not be reached, and pings it until it answers.
+func (s *suspicion) suspect(id ring.NodeID) {
+	s.mark(id)
+	s.doubt(id)
+}
+
+func (s *suspicion) mark(id ring.NodeID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.suspects[id] {
+		s.suspects[id] = true
+		close(s.changed)
+		s.changed = make(chan struct{})
+	}
+}
+
+// doubt pings a peer until it answers, unless a goroutine does so already.
+func (s *suspicion) doubt(id ring.NodeID) {
+	s.mu.Lock()
+	begin := !s.watched[id]
+	s.watched[id] = true
+	s.mu.Unlock()
+	if begin {
+		s.run(func(ctx context.Context) { s.watch(ctx, id) })
+	}
+}
+
+func (s *suspicion) watch(ctx context.Context, id ring.NodeID) {
+	pause := pingPause
+	for failures := 0; ctx.Err() == nil; failures++ {
+		pctx, cancel := context.WithTimeout(ctx, pingTimeout)
+		err := s.ping(pctx, id)
+		cancel()
+		if err == nil {
+			break
+		}
+		if failures == 1 {
+			s.mark(id)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
+		pause = min(pause*2, pingMaxPause)
+	}
+	// Both marks go in one step. A call to suspect between them would rely on this watch, which has ended.
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.watched, id)
+	if ctx.Err() == nil {
+		delete(s.suspects, id)
+	}
+}
