@@ -15,16 +15,20 @@ import (
 // The data directories of earlier programs, which were killed, are opened whole by this one, also if it is killed while it
 // brings them into its own format.
 func TestDataOfEarlierPrograms(t *testing.T) {
-	for commit, format := range map[string]int{"b6e2dbe": 1, released: 2} {
-		t.Run(fmt.Sprintf("format %d", format), func(t *testing.T) {
+	for commit, format := range map[string]int{"b6e2dbe": 1, firstRelease: 2, released: 2} {
+		t.Run(commit, func(t *testing.T) {
 			t.Parallel() // they mostly wait
 			older := release(t, commit)
 			f := newFlock(t, 4)
 			for _, p := range f.nodes {
-				p.program = older
+				p.program, p.env = older, append(p.env, "DUNLIN_SECRET="+upgradeSecret)
 			}
 			f.start(f.nodes...)
 			f.ready(f.nodes...)
+			var client *regular
+			if commit == released {
+				client = newRegular(t, f.nodes[0])
+			}
 			legacy := bequeath(t, f)
 			for _, p := range f.nodes {
 				if p.Process != nil {
@@ -42,6 +46,9 @@ func TestDataOfEarlierPrograms(t *testing.T) {
 			f.ready(f.nodes...)
 			settled(t, f, 2*time.Minute)
 			legacy.check(t, f)
+			if client != nil {
+				client.visit(t, f.nodes)
+			}
 		})
 	}
 }

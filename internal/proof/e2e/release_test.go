@@ -12,8 +12,11 @@ import (
 	"testing"
 )
 
-// released is the commit of the latest release. Programs and data of it work together with those of this source.
-const released = "43ecd38"
+// The commits of the releases. Their programs and data work together with those of this source.
+const (
+	firstRelease = "43ecd38" // 0.1
+	released     = "a6a6468" // 0.2, the latest
+)
 
 // release returns the program of an earlier commit, which is built from the history of this repository, once for each
 // version of Go, and kept in the user's cache.

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// An operator secures a running cluster of the latest release, which has no secret, while clients work, as the manual says: three times
+// An operator secures a running cluster of the first release, which has no secret, while clients work, as the manual says: three times
 // all nodes are restarted one after the other, then clients get a token, and all nodes are restarted once more to require it. No request
 // fails, and nothing is lost.
 func TestSecuringARunningCluster(t *testing.T) {
@@ -21,7 +21,7 @@ func TestSecuringARunningCluster(t *testing.T) {
 	if err := os.WriteFile(file, []byte(secret+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	older := release(t, released)
+	older := release(t, firstRelease)
 	f := newFlock(t, 3)
 	settings := map[*process][]string{}
 	for _, p := range f.nodes {

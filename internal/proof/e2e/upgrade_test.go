@@ -19,20 +19,30 @@ import (
 
 // An operator replaces the program of the latest release by this one, node after node, while clients work. One node goes back
 // to the release for a while. A new node joins the mixed cluster and leaves it later. Nothing acknowledged is lost, nothing
-// deleted comes back, and no request fails but those that a node of the release drops when it stops. Nodes of the release
-// have the secret, too, but cannot encrypt.
-func TestRollingUpgrade(t *testing.T) {
-	older := release(t, released)
+// deleted comes back, and no request fails. Tokens, sessions and contexts of either program work on all nodes.
+func TestRollingUpgrade(t *testing.T) { rollingUpgrade(t, released) }
+
+// Nodes of the first release have the secret, too, but cannot encrypt. They drop forwarded requests when they stop.
+func TestRollingUpgradeFromTheFirstRelease(t *testing.T) {
+	heavy(t)
+	rollingUpgrade(t, firstRelease)
+}
+
+func rollingUpgrade(t *testing.T, commit string) {
+	older := release(t, commit)
 	f := newFlock(t, 4)
 	f.founders(3)
 	for _, p := range f.nodes {
 		p.program = older
-		p.env = append(p.env, "DUNLIN_SECRET=sesame")
+		p.env = append(p.env, "DUNLIN_SECRET="+upgradeSecret)
 	}
 	f.nodes[3].program = binary
 	f.start(f.nodes[:3]...)
 	f.ready(f.nodes[:3]...)
 	u := startUpgrade(f, f.nodes[:3]...)
+	if commit == released {
+		u.regular = newRegular(t, f.nodes[0])
+	}
 	u.work("all nodes run the release")
 	u.replace(f.nodes[0], binary)
 	f.start(f.nodes[3])
@@ -58,7 +68,8 @@ type upgrade struct {
 	history  checker.History
 	workload *workload.Workload // many clients that share keys
 	diary    *diary             // a few that know exactly what there must be
-	stops    atomic.Int64       // of nodes of the release, begun and ended: odd while one stops
+	regular  *regular           // nil: the older program is the first release, which has no users and no sessions
+	stops    atomic.Int64       // of nodes of the first release, begun and ended: odd while one stops
 
 	mu       sync.Mutex
 	failures []string
@@ -121,7 +132,7 @@ func (w *witness) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// dropped reports whether a request may have been forwarded to a node of the release that stopped: stops is from before it.
+// dropped reports whether a request may have been forwarded to a node of the first release that stopped: stops is from before it.
 func (u *upgrade) dropped(stops int64) bool { return stops%2 == 1 || u.stops.Load() != stops }
 
 func (u *upgrade) admit(p *process) { u.away[p.http].Store(false) }
@@ -185,11 +196,14 @@ func (u *upgrade) replace(p *process, program string) {
 	})
 	u.admit(p)
 	u.work(p.name + " is back")
+	if u.regular != nil {
+		u.regular.visit(u.t, u.nodes)
+	}
 }
 
 func (u *upgrade) stop(p *process) {
 	u.t.Helper()
-	if p.program != binary {
+	if p.program != binary && u.regular == nil {
 		u.stops.Add(1)
 		defer u.stops.Add(1)
 	}
