@@ -6,10 +6,11 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/cache"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -45,10 +46,10 @@ type entry struct {
 	weight     int // of what it adds to the frame
 	index      int // and to the transaction
 	was        tally
-	header     header   // once it is in the transaction
-	value      []byte   // then, as long as the transaction is
-	at         location // of the payload, once it is in the journal
-	cold       bool     // nobody has asked for it lately
+	header     record.Header   // once it is in the transaction
+	value      []byte          // then, as long as the transaction is
+	at         record.Location // of the payload, once it is in the journal
+	cold       bool            // nobody has asked for it lately
 
 	hint     bool
 	target   ring.NodeID
@@ -138,12 +139,12 @@ func (b *batch) full() bool {
 func (b *batch) take(o *op) {
 	b.sh.queued.Add(-o.size)
 	if !o.state.CompareAndSwap(opQueued, opTaken) {
-		b.sh.s.guard.release(o.held)
+		b.sh.s.guard.Release(o.held)
 		return
 	}
 	b.ops = append(b.ops, o)
 	// Both were asked before queueing, and the queue may be long.
-	if o.err = cmp.Or(o.over(), b.sh.s.guard.check(o.level)); o.err != nil {
+	if o.err = cmp.Or(o.over(), b.sh.s.guard.Check(o.level)); o.err != nil {
 		return
 	}
 	if p := b.sh.s.partition(o.k); !o.hint && b.sh.s.drops.has(p) { // does not begin within a batch
@@ -187,10 +188,10 @@ func (b *batch) entry(o *op) *entry {
 	l, err := b.load(o)
 	e := b.entries.add(entry{
 		key: o.key, k: o.k, err: err, cold: true,
-		rec: l.record, digest: l.header.digest, incomplete: l.header.incomplete, corrupt: errors.Is(err, ErrCorrupt),
+		rec: l.record, digest: l.header.Digest, incomplete: l.header.Incomplete, corrupt: errors.Is(err, ErrCorrupt),
 	}, hash)
 	if l.found {
-		e.was = l.header.tally()
+		e.was = headerTally(l.header)
 	}
 	if e.corrupt {
 		e.was = corruptTally
@@ -213,8 +214,8 @@ func (b *batch) load(o *op) (loaded, error) {
 	if o.hint {
 		return s.load(b.txn.Txn, o.k, o.key)
 	}
-	var room [usuallyPacked]byte
-	if r, _, found := s.recent.get(o.key, room[:0]); found {
+	var room [cache.UsualSize]byte
+	if r, _, found := s.cache.Get(o.key, room[:0]); found {
 		if l, err := s.recallOutline(r); err == nil {
 			return l, nil
 		}
@@ -237,12 +238,12 @@ func (b *batch) mint(o *op, e *entry) {
 		return
 	}
 	o.minted, o.err = b.sh.minter().Mint(e.rec, *o.write)
-	if e.old.outlined && (o.err != nil || keepsAny(o.minted.Record.Object, e.rec.Object)) {
+	if e.old.outlined && (o.err != nil || cache.KeepsAny(o.minted.Record.Object, e.rec.Object)) {
 		b.complete(e)
 		b.mint(o, e)
 		return
 	}
-	if o.err == nil && weigh(o.minted.Record.Object) > maxObject {
+	if o.err == nil && weigh(o.minted.Record.Object) > record.MaxObject {
 		o.err = ErrTooLarge
 	}
 	if o.err != nil {
@@ -277,13 +278,13 @@ func (b *batch) merge(o *op, e *entry) {
 		cur = e.rec
 	}
 	next := cur.Absorb(o.object)
-	if e.old.outlined && keepsAny(next.Object, cur.Object) {
+	if e.old.outlined && cache.KeepsAny(next.Object, cur.Object) {
 		b.complete(e)
 		b.merge(o, e)
 		return
 	}
 	next.Object = next.Purge(s.opt.Now().UnixMilli()-s.opt.Limits.Window.Milliseconds(), s.opt.Limits.Retired)
-	if weigh(next.Object) > maxObject {
+	if weigh(next.Object) > record.MaxObject {
 		o.err = ErrTooLarge
 		return
 	}
@@ -330,7 +331,7 @@ func sameState(cur, next vclock.Object) bool {
 // the key large. It fails with ErrFull or ErrHintsFull, and then does nothing.
 func (b *batch) replace(o *op, e *entry, r vclock.Record) error {
 	if more := int64(weigh(r.Object)) + opOverhead - o.held; more > 0 {
-		if err := b.sh.s.guard.admit(o.level, more); err != nil {
+		if err := b.sh.s.guard.Admit(o.level, more); err != nil {
 			return err
 		}
 		o.held += more
@@ -359,7 +360,7 @@ func (b *batch) change(e *entry, r vclock.Record) error {
 const entryOverhead = 64 // the index's own, and more
 
 func (b *batch) weigh(e *entry) {
-	payload, rest := weigh(e.rec.Object), len(e.key)+recordHeader+entryOverhead
+	payload, rest := weigh(e.rec.Object), len(e.key)+record.HeaderSize+entryOverhead
 	b.weight += payload + rest - e.weight
 	b.index += min(payload, journalLeast) + rest - e.index
 	e.weight, e.index = payload+rest, min(payload, journalLeast)+rest
@@ -397,9 +398,9 @@ func (b *batch) fill() error {
 		if e.hint {
 			rec.Own = hintOwn(e.since)
 		}
-		h := newHeader(rec, e.digest, e.incomplete)
-		h.size = len(payload)
-		b.written += recordHeader + len(payload)
+		h := record.NewHeader(rec, e.digest, e.incomplete)
+		h.Size = len(payload)
+		b.written += record.HeaderSize + len(payload)
 		if err := b.txn.setRecord(e, h, payload); err != nil {
 			return err
 		}

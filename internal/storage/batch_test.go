@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"math"
 	"testing"
-
-	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -18,6 +18,8 @@ import (
 // is not written over: that would answer as if nothing had been there.
 func TestBatchRefuses(t *testing.T) {
 	s := openMemory(t, Options{Shards: 1})
+	full, fill := openFillable(t)
+	fill()
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	unread := &entry{err: readError(errDisk)}
@@ -33,17 +35,14 @@ func TestBatchRefuses(t *testing.T) {
 		"nothing at all": {},
 	} {
 		for _, write := range []*vclock.Write{nil, {Value: []byte("x")}} {
+			s := s
+			if c.full {
+				s = full
+			}
 			k := replica.Key{Partition: 1, Bucket: "b", Key: name}
-			o := &op{ctx: t.Context(), k: k, key: encodeKey(k), write: write, level: levelNoClient, done: make(chan struct{})}
+			o := &op{ctx: t.Context(), k: k, key: record.EncodeKey(k), write: write, level: diskguard.NoClient, done: make(chan struct{})}
 			if c.ctx != nil {
 				o.ctx = c.ctx
-			}
-			if c.full {
-				s.guard.path = "full"
-				s.guard.next.Store(math.MaxInt64)
-				s.guard.level.Store(levelNothing)
-			} else {
-				s.guard.path = ""
 			}
 			if write == nil {
 				o.object = peerObject(7, 1, "x")

@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 )
 
 // bucketSet is the names of the buckets that hold, or held, records.
@@ -81,10 +83,10 @@ func (s *Store) PutMeta(name string, value []byte) error {
 		return err
 	}
 	size := int64(len(value)) + opOverhead
-	if err := s.guard.admit(levelNothing, size); err != nil { // it is small, and may be a revocation
+	if err := s.guard.Admit(diskguard.Nothing, size); err != nil { // it is small, and may be a revocation
 		return err
 	}
-	defer s.guard.release(size)
+	defer s.guard.Release(size)
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.closed {
@@ -94,7 +96,7 @@ func (s *Store) PutMeta(name string, value []byte) error {
 	if err != nil {
 		return fmt.Errorf("meta %q: %w: %w", name, ErrCommit, err)
 	}
-	s.guard.wrote(int(size))
+	s.guard.Wrote(int(size))
 	return nil
 }
 
@@ -106,7 +108,7 @@ func (s *Store) ListMeta(prefix string) (all []Meta, err error) {
 			value, err := unseal(metaMagic, name, bytes.Clone(sealed))
 			if err != nil {
 				s.metrics.corrupt.Add(1)
-				return corrupt("meta %q: %v", name, err)
+				return record.Corrupt("meta %q: %v", name, err)
 			}
 			all = append(all, Meta{name, value})
 			return nil

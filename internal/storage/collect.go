@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 )
 
 // What a write replaced stays in the journal until its segment is collected: what the index still refers to is written again, to
@@ -73,11 +74,11 @@ func (s *Store) collect() {
 
 // allowedGarbage is how much may be in the journal that the index does not refer to.
 func (s *Store) allowedGarbage() int64 {
-	if s.guard.level.Load() >= levelNoClient {
+	if s.guard.Level() >= diskguard.NoClient {
 		return reclaimLeast
 	}
 	least := int64(garbageLeast)
-	if total := s.guard.total.Load(); total > 0 {
+	if total := s.guard.Total(); total > 0 {
 		least = min(least, int64(total/garbageShare))
 	}
 	all, garbage := s.journal.since(0)
@@ -86,7 +87,7 @@ func (s *Store) allowedGarbage() int64 {
 
 // worth is how much of a segment may have to be written again for the rest.
 func (s *Store) worth() float64 {
-	if s.guard.level.Load() >= levelNoClient {
+	if s.guard.Level() >= diskguard.NoClient {
 		return worthNow
 	}
 	return worthMost
@@ -248,7 +249,7 @@ func (s *Store) checkpoint(anew bool) error {
 // flush has the index write its memtable to a table. The journal does not get to know of that. On a disk without room for the table it
 // fails with ErrFull: the process would end.
 func (s *Store) flush(ctx context.Context) error {
-	if err := roomToOpen(s.dir.data(), s.index.FlushRoom(), s.opt.Statfs); err != nil {
+	if err := diskguard.RoomToOpen(s.dir.data(), s.index.FlushRoom(), s.opt.Statfs); err != nil {
 		return err
 	}
 	goOn := func() error {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -388,14 +388,14 @@ func TestDamagedHintIsNotDeletedSilently(t *testing.T) {
 	s, _ := openTest(t, path, Options{Partitions: 4, HintBytes: 4000})
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
 	putHint(t, s, nodeA, k, peerObject(7, 1, strings.Repeat("v", 1000)))
-	key := hintKey(nodeA, encodeKey(s.at(k)))
+	key := hintKey(nodeA, record.EncodeKey(s.at(k)))
 	txn := s.index.Snapshot()
 	e, _, _ := txn.Get(key)
 	x, _ := extentOf(key, e.Value)
 	txn.Discard()
 	g := s.journal.at
 	endSegment(t, s)
-	flipBit(t, filepath.Join(path, journalName, segmentName(x.segment)), int64(x.offset)+500)
+	flipBit(t, filepath.Join(path, journalName, segmentName(x.Segment)), int64(x.Offset)+500)
 	var wg sync.WaitGroup
 	err := s.exclusive(t.Context(), func() error {
 		wg.Go(func() {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -34,11 +35,11 @@ func TestCollectionLeavesTheRoomForDeletes(t *testing.T) {
 	}
 	first := s.journal.ids()[0]
 	used, _ := s.journal.since(0)
-	s.guard.measure()
-	capacity = used + int64(s.guard.mark(levelNothing)) + room
+	s.guard.Measure()
+	capacity = used + int64(s.guard.Mark(diskguard.Nothing)) + room
 	store.Store(s)
 	for range 20 {
-		s.guard.measure()
+		s.guard.Measure()
 		if err := s.collectTo(t.Context(), 0, worthNow, false); !errors.Is(err, ErrFull) {
 			t.Fatalf("collecting without room: %v", err)
 		}

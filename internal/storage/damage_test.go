@@ -14,6 +14,8 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -48,7 +50,7 @@ func framesOf(t *testing.T, segment string) []int {
 // extentOfKey tells where the journal has the value of a key.
 func extentOfKey(t *testing.T, s *Store, k replica.Key) (x extent) {
 	t.Helper()
-	key := encodeKey(s.at(k))
+	key := record.EncodeKey(s.at(k))
 	txn := s.index.Snapshot()
 	defer txn.Discard()
 	e, _, err := txn.Get(key)
@@ -113,7 +115,7 @@ func TestDamagedCommitOfManyRecords(t *testing.T) {
 			}
 			put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "last"}, "v") // so the commit was not cut short
 			copyDir(t, path, image)
-			flipBit(t, filepath.Join(image, journalName, segmentName(damaged.segment)), int64(damaged.offset)+500)
+			flipBit(t, filepath.Join(image, journalName, segmentName(damaged.Segment)), int64(damaged.Offset)+500)
 			s, _ = openTest(t, image, Options{Partitions: 4})
 			unread := 0
 			for i := range keys {
@@ -145,7 +147,7 @@ func TestADamagedValueIsReported(t *testing.T) {
 	}
 	<-s.forest.built
 	at := extentOfKey(t, s, k)
-	flipBit(t, filepath.Join(path, journalName, segmentName(at.segment)), int64(at.offset)+500)
+	flipBit(t, filepath.Join(path, journalName, segmentName(at.Segment)), int64(at.Offset)+500)
 	for name, meet := range map[string]func() error{
 		"read":    func() error { _, err := s.Get(k); return err },
 		"recount": func() error { _, err := s.Recount(t.Context(), 1); return err },
@@ -174,9 +176,9 @@ func TestAWriteReplacesADamagedRecordThatNobodyHeals(t *testing.T) {
 			s, _ := openTest(t, path, Options{Partitions: 2, Alone: func(asked replica.Key) bool { return alone && asked == k }})
 			put(t, s, k, strings.Repeat("v", 1000))
 			at := extentOfKey(t, s, k)
-			flipBit(t, filepath.Join(path, journalName, segmentName(at.segment)), int64(at.offset)+500)
+			flipBit(t, filepath.Join(path, journalName, segmentName(at.Segment)), int64(at.Offset)+500)
 			if incomplete {
-				s.recent.clear()
+				s.cache.Clear()
 				if _, err := s.Merge(t.Context(), k, peerObject(8, 1, "from a hint"), replica.MergeOptions{}); err != nil {
 					t.Fatal(err)
 				}
@@ -340,7 +342,7 @@ func TestRepairedDamageIsNotFoundAgain(t *testing.T) {
 func TestDamageOnAFullDisk(t *testing.T) {
 	image, segment := crashed(t, 30)
 	flipBit(t, segment, int64(framesOf(t, segment)[9])+100)
-	free := uint64(guardSlack / 4)
+	free := uint64(diskguard.Slack / 4)
 	s, _ := openTest(t, image, Options{Partitions: 8, Statfs: func(string) (uint64, uint64, error) { return free, 100 << 30, nil }})
 	if mark, _ := s.Marks(3); mark != replica.MarkDamaged {
 		t.Errorf("mark %v", mark)

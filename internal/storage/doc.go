@@ -34,6 +34,10 @@
 // OpenDir gives the data directory: a lock, the marker dunlin.json, state/ for small files of other packages, journal/, and
 // data/ for the index. See Dir.
 //
+// # Parts
+//
+// Package record encodes a record, cache keeps recently used records in memory, and diskguard refuses writes before the disk is full.
+//
 // # Goroutines
 //
 // A Store owns one goroutine a shard, one that finishes what was being dropped, one that collects the journal's garbage, and one that

@@ -14,6 +14,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 )
 
 // A partition that this node no longer holds is dropped: its records with their own actors, marks, sums and list of
@@ -381,8 +382,8 @@ func (d *deletion) commit() error {
 	}
 	d.store.metrics.droppedKeys.Add(float64(len(d.pending)))
 	for _, x := range d.freed {
-		d.store.journal.count(x.location, -x.size)
-		d.store.journal.replaced(x.location)
+		d.store.journal.count(x.Location, -x.size)
+		d.store.journal.replaced(x.Location)
 	}
 	d.pending, d.size, d.freed = nil, 0, nil
 	return nil
@@ -421,7 +422,7 @@ func (d *deletion) finish(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrCommit, err)
 	}
-	s.recent.clear() // before anything of the partitions is read or written again
+	s.cache.Clear() // before anything of the partitions is read or written again
 	for _, p := range d.parts {
 		s.deleted.note(s.groups().slice(p), s.snapshots.version())
 		s.drops.remove(p)
@@ -433,7 +434,7 @@ func (d *deletion) finish(ctx context.Context) error {
 
 // extent is a payload in the journal.
 type extent struct {
-	location
+	record.Location
 	size int
 }
 
@@ -468,12 +469,12 @@ func (s *Store) keysFrom(space byte, p int, from []byte) (keys [][]byte, journal
 
 // extentOf tells what the journal has of a record or a hint, if anything, by the index's value.
 func extentOf(key, value []byte) (x extent, ok bool) {
-	h, payload, err := decodeHeader(key, value)
-	if err != nil || !h.journaled {
+	h, payload, err := record.Decode(key, value)
+	if err != nil || !h.Journaled {
 		return extent{}, false
 	}
-	ref, err := decodeReference(payload)
-	return extent{ref.location, h.size}, err == nil
+	ref, err := record.DecodeReference(payload)
+	return extent{ref.Location, h.Size}, err == nil
 }
 
 // clearSums makes a partition's tree that of no records. Nothing writes to it: it is being dropped.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -70,7 +70,7 @@ func (s *Store) change(ctx context.Context, fn func(*update) error) error {
 	if err := s.Healthy(); err != nil {
 		return err
 	}
-	if err := s.guard.check(levelNothing); err != nil {
+	if err := s.guard.Check(diskguard.Nothing); err != nil {
 		return err
 	}
 	s.mu.RLock()

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 )
 
 // Rounds returns the reap rounds of partitions, in their order. It does not touch the disk.
@@ -42,7 +44,7 @@ func (s *Store) EnterRounds(ctx context.Context, rounds map[int]uint64) error {
 		if err := s.Healthy(); err != nil {
 			return err
 		}
-		if err := s.guard.check(levelNothing); err != nil {
+		if err := s.guard.Check(diskguard.Nothing); err != nil {
 			return err
 		}
 		n, marks := 0, 0

@@ -1,19 +1,24 @@
 package storage
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/record"
+)
 
 // Errors of reading and writing keys.
 var (
 	// ErrCorrupt: the key's record is there and cannot be read. It says nothing about what the key held.
-	ErrCorrupt = errors.New("record is corrupt")
+	ErrCorrupt = record.ErrCorrupt
 	// ErrIncomplete: the record replaces a corrupt one and may lack what that held. This node must not mint on it.
 	ErrIncomplete = errors.New("record is incomplete")
 	// ErrKey: the partition, bucket or key is out of bounds.
 	ErrKey = errors.New("bad key")
 	// ErrFull: the disk has too little free space for this write. Certainly not stored.
-	ErrFull = errors.New("disk is full")
+	ErrFull = diskguard.ErrFull
 	// ErrMinFree: so much is to stay free that nothing could ever be stored.
-	ErrMinFree = errors.New("min-free is too large for the disk")
+	ErrMinFree = diskguard.ErrMinFree
 	// ErrOverloaded: the write queue is full. Certainly not stored.
 	ErrOverloaded = errors.New("write queue is full")
 	// ErrCommit: the write was applied and its commit failed. It may or may not be stored.

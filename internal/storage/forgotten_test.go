@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 )
 
 // A key was deleted and a hint delivered, and then the tombstone removed for good. Whatever is lost of the journal since then, the
@@ -48,7 +49,7 @@ func TestNoDamageBringsBackWhatWasReaped(t *testing.T) {
 	if err := s.EnterRounds(t.Context(), map[int]uint64{1: 5}); err != nil { // as the other replicas tell
 		t.Fatal(err)
 	}
-	if st := get(t, s, deleted); st.Found && !lifeOf(st.Record.Siblings).Deleted {
+	if st := get(t, s, deleted); st.Found && !record.LifeOf(st.Record.Siblings).Deleted {
 		t.Errorf("the deleted value %q is back", st.Record.Siblings[0].Value)
 	}
 	if h := allHints(t, s, nodeA, 10, 0); len(h) > 0 {

@@ -10,6 +10,8 @@ import (
 	"syscall"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/dunlindb/dunlin/internal/storage/record"
 )
 
 // change is one of a frame.
@@ -23,25 +25,25 @@ type change struct {
 // parseChange reads the change that b begins with. Its payload's place is that in b.
 func parseChange(b []byte) (change, error) {
 	if len(b) < changeHeader {
-		return change{}, corrupt("a change of %d bytes", len(b))
+		return change{}, record.Corrupt("a change of %d bytes", len(b))
 	}
 	key, value, payload := int(binary.BigEndian.Uint16(b[1:])), int(binary.BigEndian.Uint32(b[3:])), int(binary.BigEndian.Uint32(b[7:]))
 	size := changeHeader + key + value + payload
 	if b[0] != changeSet && b[0] != changeDelete || key == 0 || size > len(b) {
-		return change{}, corrupt("a change of kind %d and %d bytes, there are %d", b[0], size, len(b))
+		return change{}, record.Corrupt("a change of kind %d and %d bytes, there are %d", b[0], size, len(b))
 	}
 	return change{b[0], b[changeHeader:][:key], b[changeHeader+key:][:value], size - payload, payload}, nil
 }
 
 // isRecord reports whether the change sets a record, whose checksums prove the lengths, too. at is where the payload is.
-func (c change) isRecord(at location) bool {
+func (c change) isRecord(at record.Location) bool {
 	if c.kind != changeSet || c.key[0] != spaceObject && c.key[0] != spaceHint {
 		return false
 	}
 	if x, ok := extentOf(c.key, c.value); ok {
-		return x.location == at && x.size == c.size
+		return x.Location == at && x.size == c.size
 	}
-	_, _, err := decodeHeader(c.key, c.value)
+	_, _, err := record.Decode(c.key, c.value)
 	return err == nil && c.size == 0
 }
 

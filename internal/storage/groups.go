@@ -12,7 +12,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -68,7 +68,7 @@ func (g *groups) prefix(space byte, p int) []byte {
 	if !alone {
 		return partitionKey(space, g.slice(p))
 	}
-	b := appendRange(nil, g.slice(p), name)
+	b := record.AppendRange(nil, g.slice(p), name)
 	b[0] = space
 	return b
 }
@@ -111,7 +111,7 @@ func (g *groups) next(key []byte) (p int, next []byte) {
 	}
 	// The next bucket that has its own.
 	if i, _ := slices.BinarySearch(g.sorted, string(bucket)); i < len(g.sorted) {
-		next = appendRange(nil, slice, g.sorted[i])
+		next = record.AppendRange(nil, slice, g.sorted[i])
 		next[0] = key[0]
 		return p, next
 	}
@@ -184,7 +184,7 @@ func encodeGroups(q int, names []string) []byte {
 func decodeGroups(b []byte) (q int, names []string, err error) {
 	data, err := unseal(groupsMagic, string(groupsKey), b)
 	if err != nil {
-		return 0, nil, corrupt("buckets with partitions of their own: %v", err)
+		return 0, nil, record.Corrupt("buckets with partitions of their own: %v", err)
 	}
 	d := wire.NewDecoder(data)
 	q = d.Count(ring.MaxPartitions)
@@ -192,7 +192,7 @@ func decodeGroups(b []byte) (q int, names []string, err error) {
 		names = append(names, d.String(MaxBucket))
 	}
 	if err := d.Done(); err != nil {
-		return 0, nil, corrupt("buckets with partitions of their own: %v", err)
+		return 0, nil, record.Corrupt("buckets with partitions of their own: %v", err)
 	}
 	return q, names, nil
 }

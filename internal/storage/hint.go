@@ -7,7 +7,8 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -50,7 +51,7 @@ func (s *Store) DeleteHint(ctx context.Context, target ring.NodeID, k replica.Ke
 	o := s.newOp()
 	defer s.free(o)
 	o.ctx, o.k, o.hint, o.target, o.remove, o.digest = ctx, k, true, target, true, d
-	o.size, o.level = opOverhead, levelNothing
+	o.size, o.level = opOverhead, diskguard.Nothing
 	if err := s.submit(o); err != nil {
 		return false, err
 	}
@@ -80,7 +81,7 @@ func (s *Store) lookForHints(k replica.Key) (o vclock.Object, found bool, err er
 	if s.hints.held.Load() == 0 {
 		return vclock.Object{}, false, nil
 	}
-	object := encodeKey(k)
+	object := record.EncodeKey(k)
 	err = s.view(func(txn index.Txn) error {
 		for _, target := range s.hints.of(k) {
 			l, err := s.load(txn, k, hintKey(target, object))
@@ -128,7 +129,7 @@ type hintPage struct {
 func (p *hintPage) read(txn index.Txn, target ring.NodeID) error {
 	var from []byte
 	if p.next != (HintCursor{}) {
-		from = append(hintKey(target, encodeKey(p.next.after)), 0)
+		from = append(hintKey(target, record.EncodeKey(p.next.after)), 0)
 	}
 	it := txn.Iterate(append([]byte{spaceHint}, target[:]...), from)
 	defer it.Close()
@@ -146,7 +147,7 @@ func (p *hintPage) read(txn index.Txn, target ring.NodeID) error {
 		if err != nil && !errors.Is(err, ErrCorrupt) {
 			return err
 		}
-		size := hintBytes(key, l.header.size)
+		size := hintBytes(key, l.header.Size)
 		if p.bytes -= size; p.bytes < 0 && len(p.hints) > 0 {
 			p.more = true
 			return nil
@@ -157,7 +158,7 @@ func (p *hintPage) read(txn index.Txn, target ring.NodeID) error {
 		}
 		h := replica.Hint{Target: target, Key: p.s.outside(k), Round: round, Corrupt: err != nil}
 		if err == nil {
-			h.Object, h.Digest = l.record.Object, l.header.digest
+			h.Object, h.Digest = l.record.Object, l.header.Digest
 		}
 		p.hints = append(p.hints, h)
 		p.next = HintCursor{k}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"os"
 	"slices"
 	"strings"
@@ -15,10 +14,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -388,13 +387,11 @@ func TestMarkDroppedBesideClearing(t *testing.T) {
 
 // A node whose disk is full may be asked to leave. It can once the targets know of the hints that it dropped.
 func TestAFullDiskKeepsNoMarkOfDroppedHints(t *testing.T) {
-	s := openMemory(t, Options{})
+	s, fill := openFillable(t)
 	if err := s.MarkDropped(t.Context(), nodeA, replica.Key{Partition: 1, Bucket: "b"}); err != nil {
 		t.Fatal(err)
 	}
-	s.guard.path = "full"
-	s.guard.next.Store(math.MaxInt64)
-	s.guard.level.Store(levelNothing)
+	fill()
 	if err := s.ClearDropped(t.Context(), nodeA, s.Dropped(nodeA)); err != nil || len(s.DroppedTargets()) != 0 {
 		t.Errorf("%v, left %v", err, s.DroppedTargets())
 	}
@@ -422,7 +419,7 @@ func TestCorruptHint(t *testing.T) {
 	} {
 		s := openMemory(t, Options{})
 		ack := putHint(t, s, nodeA, k, peerObject(7, 1, "lost"))
-		edit(t, s, hintKey(nodeA, encodeKey(k)), func(b []byte) []byte { b[recordHeader] ^= 1; return b })
+		edit(t, s, hintKey(nodeA, record.EncodeKey(k)), func(b []byte) []byte { b[record.HeaderSize] ^= 1; return b })
 		if _, _, _, err := s.HintsOf(k); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("HintsOf: %v", err)
 		}
@@ -485,31 +482,31 @@ func TestHintsAfterFailedCommits(t *testing.T) {
 func TestHintGolden(t *testing.T) {
 	k, r := goldenRecord()
 	target := ring.NodeID{0: 1, 15: 2}
-	key := hintKey(target, encodeKey(k))
+	key := hintKey(target, record.EncodeKey(k))
 	payload := encodeObject(r.Object)
 	r.Own = hintOwn(1_800_000_000_000)
-	h := newHeader(r, r.Digest(k.Bucket, k.Key), false)
-	h.size = len(payload)
-	record := h.encode(key, payload)
+	h := record.NewHeader(r, r.Digest(k.Bucket, k.Key), false)
+	h.Size = len(payload)
+	stored := h.Encode(key, payload)
 	checkGolden(t, "hintkey.hex", key)
-	checkGolden(t, "hint.hex", record)
+	checkGolden(t, "hint.hex", stored)
 	checkGolden(t, "dropped.hex", append(droppedKey(newGroups(0, nil), target, 513), droppedValue...))
 	if gotTarget, gotKey, err := decodeHintKey(key); err != nil || gotTarget != target || gotKey != k {
 		t.Errorf("key %v %v %v", gotTarget, gotKey, err)
 	}
 	want := tally{found: true, bytes: hintBytes(key, len(payload)), since: 1_800_000_000_000}
-	if got := hintTally(key, record); got != want {
+	if got := hintTally(key, stored); got != want {
 		t.Errorf("tally %+v, want %+v", got, want)
 	}
 }
 
 func FuzzHintKey(f *testing.F) {
 	k, _ := goldenRecord()
-	f.Add(hintKey(nodeA, encodeKey(k)))
+	f.Add(hintKey(nodeA, record.EncodeKey(k)))
 	f.Add([]byte("h0123456789abcdef"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		target, k, err := decodeHintKey(b)
-		if err == nil && string(hintKey(target, encodeKey(k))) != string(b) {
+		if err == nil && string(hintKey(target, record.EncodeKey(k))) != string(b) {
 			t.Fatalf("%x is %v %v", b, target, k)
 		}
 	})

@@ -18,7 +18,7 @@ func (e *entry) openHint(target ring.NodeID, l loaded) {
 		e.was.corrupt = true
 	case l.found:
 		e.since = hintSince(l.record.Own)
-		e.was = tally{found: true, bytes: hintBytes(e.key, l.header.size), since: e.since}
+		e.was = tally{found: true, bytes: hintBytes(e.key, l.header.Size), since: e.since}
 	}
 	e.bytes = e.was.bytes
 }

@@ -4,12 +4,12 @@ import (
 	"errors"
 
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// A hint is a record (see recordHeader) in a keyspace of its own. Nothing is ever minted with the own actor of a
+// A hint is a record (see package record) in a keyspace of its own. Nothing is ever minted with the own actor of a
 // hint, so that field holds something else: the milliseconds of birth are when the hint was first stored.
 
 const hintPrefix = 1 + len(ring.NodeID{}) // keyspace and target, before what follows the keyspace in a record's key
@@ -36,7 +36,7 @@ func decodeHintKey(b []byte) (ring.NodeID, replica.Key, error) {
 	if !ok {
 		return ring.NodeID{}, replica.Key{}, errors.New("not the key of a hint")
 	}
-	k, err := decodeKey(object)
+	k, err := record.DecodeKey(object)
 	return target, k, err
 }
 
@@ -55,7 +55,7 @@ func hintSince(own vclock.Own) int64 { return max(0, int64(own.Actor.Birth.Milli
 
 // hintBytes is what a hint counts for: its key, its object and what there is around them.
 func hintBytes(key []byte, size int) int64 {
-	return int64(len(key) + size + recordHeader + entryOverhead)
+	return int64(len(key) + size + record.HeaderSize + entryOverhead)
 }
 
 // loadHints counts the hints, and the marks of dropped ones, when the store opens.
@@ -71,7 +71,7 @@ func (s *Store) loadHints() error {
 		}
 		s.hints.settle(target, hintPart{k.Partition, k.Bucket}, tally{}, hintTally(key, v), 0)
 		if x, ok := extentOf(key, v); ok {
-			s.journal.count(x.location, x.size)
+			s.journal.count(x.Location, x.size)
 		}
 		return nil
 	})

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/dunlindb/dunlin/internal/storage/record"
 )
 
 // The journal has all that is committed, in order, in segments of some size. It is written, and with Fsync synced, before
@@ -58,7 +60,7 @@ const (
 	frameHeader  = 24
 	changeHeader = 11
 	// maxFrame bounds what a frame may claim to be: a batch that ends with the largest object.
-	maxFrame = maxObject + 64<<20
+	maxFrame = record.MaxObject + 64<<20
 
 	changeSet    = 1
 	changeDelete = 2
@@ -87,9 +89,6 @@ func isNotWritten(err error) bool {
 	_, is := errors.AsType[notWritten](err)
 	return is
 }
-
-// location is where a payload begins. Zero: nowhere.
-type location struct{ segment, offset uint32 }
 
 // position is between two frames.
 type position struct {
@@ -344,19 +343,19 @@ func (j *journal) syncAll() error {
 }
 
 // read fills b with what is at a place.
-func (j *journal) read(p location, b []byte) error {
-	g := (*j.segments.Load())[p.segment]
+func (j *journal) read(p record.Location, b []byte) error {
+	g := (*j.segments.Load())[p.Segment]
 	if g == nil {
 		return errMoved
 	}
-	_, err := g.file.ReadAt(b, int64(p.offset))
+	_, err := g.file.ReadAt(b, int64(p.Offset))
 	switch {
 	case errors.Is(err, os.ErrClosed):
 		return errMoved
 	case errors.Is(err, io.EOF):
-		return corrupt("the journal ends before the record does")
+		return record.Corrupt("the journal ends before the record does")
 	case isBadSector(err):
-		return corrupt("%v", err)
+		return record.Corrupt("%v", err)
 	case err != nil:
 		return fmt.Errorf("%w: %w", ErrRead, err)
 	}
@@ -364,17 +363,17 @@ func (j *journal) read(p location, b []byte) error {
 }
 
 // readNow is read that does not wait for the disk.
-func (j *journal) readNow(p location, b []byte) error {
-	g := (*j.segments.Load())[p.segment]
+func (j *journal) readNow(p record.Location, b []byte) error {
+	g := (*j.segments.Load())[p.Segment]
 	if g == nil {
 		return errMoved
 	}
-	return g.file.readNow(b, int64(p.offset))
+	return g.file.readNow(b, int64(p.Offset))
 }
 
 // count has a segment hold n bytes more that the index refers to, or less. It reports whether there is that segment.
-func (j *journal) count(p location, n int) bool {
-	g := (*j.segments.Load())[p.segment]
+func (j *journal) count(p record.Location, n int) bool {
+	g := (*j.segments.Load())[p.Segment]
 	if g != nil {
 		g.live.Add(int64(n))
 	}
@@ -382,9 +381,9 @@ func (j *journal) count(p location, n int) bool {
 }
 
 // replaced notes that the index does not refer to a place any more: a commit that said so has succeeded.
-func (j *journal) replaced(p location) {
-	if g := (*j.segments.Load())[p.segment]; g != nil {
-		g.replaced.add(p.offset)
+func (j *journal) replaced(p record.Location) {
+	if g := (*j.segments.Load())[p.Segment]; g != nil {
+		g.replaced.add(p.Offset)
 	}
 }
 

@@ -1,14 +1,12 @@
 package storage
 
 import (
-	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -38,7 +36,7 @@ const (
 // are in byte order. A bucket has no 0 byte, so none is a prefix of another. Where a bucket has partitions of its own, g, k
 // and d have two more bytes for them, the place of the bucket from 1 on.
 const (
-	spaceObject   = 'o'
+	spaceObject   = record.Space
 	spaceBucket   = 'b'
 	spaceMeta     = 'm'
 	spaceHint     = 'h'
@@ -87,29 +85,4 @@ func (g *groups) check(p int) error {
 		return fmt.Errorf("%w: partition %d, want 0 to %d", ErrKey, p, most)
 	}
 	return nil
-}
-
-func encodeKey(k replica.Key) []byte {
-	b := appendRange(make([]byte, 0, 4+len(k.Bucket)+len(k.Key)), k.Partition, k.Bucket)
-	return append(b, k.Key...)
-}
-
-// appendRange appends what all keys of a bucket in a partition begin with.
-func appendRange(b []byte, partition int, bucket string) []byte {
-	b = append(b, spaceObject)
-	b = binary.BigEndian.AppendUint16(b, uint16(partition))
-	b = append(b, bucket...)
-	return append(b, 0)
-}
-
-// decodeKey reads what Key.encode wrote.
-func decodeKey(b []byte) (replica.Key, error) {
-	if len(b) < 4 || b[0] != spaceObject {
-		return replica.Key{}, errors.New("not the key of a record")
-	}
-	bucket, key, ok := bytes.Cut(b[3:], []byte{0})
-	if !ok {
-		return replica.Key{}, errors.New("key of a record without a bucket")
-	}
-	return replica.Key{Partition: int(binary.BigEndian.Uint16(b[1:])), Bucket: string(bucket), Key: string(key)}, nil
 }

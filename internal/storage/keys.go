@@ -5,6 +5,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 )
 
 // maxScan bounds the records that one call of Keys or Candidates looks at.
@@ -40,7 +41,7 @@ func (s *Store) newScan(ctx context.Context, p int, after replica.Cursor, limit 
 func (c *scan) run(txn index.Txn, look look) error {
 	var from []byte
 	if c.next != (replica.Cursor{}) {
-		from = append(encodeKey(replica.Key{Partition: c.g.slice(c.p), Bucket: c.next.Bucket, Key: c.next.Key}), 0)
+		from = append(record.EncodeKey(replica.Key{Partition: c.g.slice(c.p), Bucket: c.next.Bucket, Key: c.next.Key}), 0)
 	}
 	it := txn.Iterate(c.g.prefix(spaceObject, c.p), from)
 	defer it.Close()
@@ -71,9 +72,9 @@ func (c *scan) run(txn index.Txn, look look) error {
 
 func (c *scan) visit(it *index.Iterator, look look) error {
 	object := it.Key()
-	k, err := decodeKey(object)
+	k, err := record.DecodeKey(object)
 	if err != nil {
-		return readError(corrupt("%v", err))
+		return readError(record.Corrupt("%v", err))
 	}
 	stored, err := it.Entry()
 	if err != nil {
@@ -110,11 +111,11 @@ func (s *Store) Keys(ctx context.Context, p, leaf int, after replica.Cursor, lim
 			if leaf >= 0 && leafOf(object) != leaf {
 				return false, nil
 			}
-			h, _, err := decodeHeader(object, v)
-			e.Digest, e.Incomplete, e.Corrupt = h.digest, h.incomplete, err != nil
+			h, _, err := record.Decode(object, v)
+			e.Digest, e.Incomplete, e.Corrupt = h.Digest, h.Incomplete, err != nil
 			if e.Removing && err == nil {
 				r, marked := s.removing.get(c.g.slice(p), object)
-				e.Removing = marked && r.digest == h.digest
+				e.Removing = marked && r.digest == h.Digest
 			}
 			return true, nil
 		})

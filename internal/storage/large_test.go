@@ -8,7 +8,8 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -64,7 +65,7 @@ func TestBatchStaysWithinATransaction(t *testing.T) {
 		n := 0
 		for ; !b.full(); n++ {
 			k := replica.Key{Partition: n, Bucket: fmt.Sprintf("%0*d", MaxBucket, n), Key: fmt.Sprintf("%0*d", MaxKey, size*1000+n)}
-			o := &op{ctx: t.Context(), k: k, key: encodeKey(k), object: bigObject(7, 1, size), done: make(chan struct{}, 1), level: levelNoReplica}
+			o := &op{ctx: t.Context(), k: k, key: record.EncodeKey(k), object: bigObject(7, 1, size), done: make(chan struct{}, 1), level: diskguard.NoReplica}
 			b.take(o)
 			if o.err != nil {
 				t.Fatal(o.err)

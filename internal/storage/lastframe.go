@@ -49,11 +49,11 @@ func (r *replay) writeAgain() error {
 		return nil
 	}
 	frame := make([]byte, r.latest.size)
-	if err := r.j.read(r.latest.location, frame); err != nil {
+	if err := r.j.read(r.latest.Location, frame); err != nil {
 		return err
 	}
-	file := (*r.j.segments.Load())[r.latest.segment].file
-	if _, err := file.WriteAt(frame, int64(r.latest.offset)); err != nil {
+	file := (*r.j.segments.Load())[r.latest.Segment].file
+	if _, err := file.WriteAt(frame, int64(r.latest.Offset)); err != nil {
 		return err
 	}
 	return r.j.sync(file)

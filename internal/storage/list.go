@@ -8,7 +8,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -173,7 +173,7 @@ func (l *lister) read(into *run, from string, n int) error {
 		return err
 	}
 	l.turns.next()
-	l.seek = appendRange(l.seek[:0], into.partition, l.r.Bucket)
+	l.seek = record.AppendRange(l.seek[:0], into.partition, l.r.Bucket)
 	base := len(l.seek)
 	l.seek = append(l.seek, from...)
 	if !l.onward || l.it.Valid() && bytes.Compare(l.it.Key(), l.seek) < 0 {
@@ -213,12 +213,12 @@ func (l *lister) entry(base int) (ListEntry, error) {
 		return ListEntry{}, readError(err)
 	}
 	key := l.it.Key()
-	h, _, err := decodeHeader(key, stored.Value)
+	h, _, err := record.Decode(key, stored.Value)
 	if err != nil {
 		l.s.metrics.corrupt.Add(1)
 		return ListEntry{Key: string(key[base:]), Corrupt: true}, nil
 	}
-	return ListEntry{Key: string(key[base:]), Digest: h.digest, Life: h.life, Winner: h.winner, Size: h.size, Incomplete: h.incomplete}, nil
+	return ListEntry{Key: string(key[base:]), Digest: h.Digest, Life: h.Life, Winner: h.Winner, Size: h.Size, Incomplete: h.Incomplete}, nil
 }
 
 // runHeap orders runs by their first key.

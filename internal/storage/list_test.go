@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-
 	"pgregory.net/rapid"
 
+	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -60,7 +60,7 @@ func TestListAgainstAModel(t *testing.T) {
 				rt.Fatal(err)
 			}
 			all[k] = ListEntry{
-				Key: k.Key, Digest: ack.Digest, Life: lifeOf(ack.Object.Siblings), Winner: winnerOf(ack.Object),
+				Key: k.Key, Digest: ack.Digest, Life: record.LifeOf(ack.Object.Siblings), Winner: record.NewHeader(vclock.Record{Object: ack.Object}, ack.Digest, false).Winner,
 				Size: len(encodeObject(ack.Object)),
 			}
 		}
@@ -151,7 +151,7 @@ func TestListShowsIncomplete(t *testing.T) {
 	s := openMemory(t, Options{})
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
 	put(t, s, k, "x")
-	edit(t, s, encodeKey(k), func(b []byte) []byte { return b[:9] })
+	edit(t, s, record.EncodeKey(k), func(b []byte) []byte { return b[:9] })
 	if _, err := s.Merge(t.Context(), k, peerObject(7, 1, "y"), replica.MergeOptions{}); err != nil {
 		t.Fatal(err)
 	}

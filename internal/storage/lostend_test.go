@@ -60,7 +60,7 @@ func TestDamagedLastCommitThatBadgerKnows(t *testing.T) {
 		t.Fatal(err)
 	}
 	copyDir(t, path, image)
-	flipBit(t, filepath.Join(image, journalName, segmentName(damaged.segment)), int64(damaged.offset)+500)
+	flipBit(t, filepath.Join(image, journalName, segmentName(damaged.Segment)), int64(damaged.Offset)+500)
 	s, _ = openTest(t, image, Options{Partitions: 4})
 	unread := 0
 	for i := range keys {

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 )
 
 const (
@@ -105,10 +106,10 @@ func encodeMark(key []byte, m markState) []byte {
 func decodeMark(key, b []byte) (markState, error) {
 	data, err := unseal(markMagic, string(key), b)
 	if err != nil {
-		return markState{}, corrupt("mark: %v", err)
+		return markState{}, record.Corrupt("mark: %v", err)
 	}
 	if len(data) != markSize || replica.Mark(data[0])&^knownMarks != 0 {
-		return markState{}, corrupt("mark of %d bytes: %x", len(data), data)
+		return markState{}, record.Corrupt("mark of %d bytes: %x", len(data), data)
 	}
 	return markState{replica.Mark(data[0]), binary.BigEndian.Uint64(data[1:])}, nil
 }

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -40,7 +40,7 @@ func checkSums(tb testing.TB, s *Store) {
 		var want [replica.Leaves]sum
 		var root sum
 		err := txn.Each(partitionKey(spaceObject, p), func(key, _ []byte) error {
-			k, err := decodeKey(key)
+			k, err := record.DecodeKey(key)
 			if err != nil {
 				return err
 			}
@@ -49,7 +49,7 @@ func checkSums(tb testing.TB, s *Store) {
 			if errors.Is(err, ErrCorrupt) {
 				d = headlessTally(key).sum
 			} else if st.Incomplete {
-				d = header{incomplete: true, digest: st.Digest}.tally().sum
+				d = headerTally(record.Header{Incomplete: true, Digest: st.Digest}).sum
 			}
 			want[leafOf(key)] = want[leafOf(key)].add(d)
 			root = root.add(d)
@@ -166,7 +166,7 @@ func writeSomething(s *Store, r *rand.Rand, i int, damage bool) (err error) {
 		}
 	case 9:
 		if damage {
-			key := encodeKey(k)
+			key := record.EncodeKey(k)
 			return updateRaw(s, func(txn *update) error {
 				if _, found, err := txn.Get(key); err != nil || !found {
 					return err // there is nothing to damage
@@ -229,7 +229,7 @@ func TestRecountBesideWrites(t *testing.T) {
 	checkSums(t, s)
 	for i, lost := range []bool{false, true} {
 		if lost {
-			edit(t, s, encodeKey(other), func([]byte) []byte { return nil })
+			edit(t, s, record.EncodeKey(other), func([]byte) []byte { return nil })
 		}
 		txn, m, err := s.still(t.Context(), 1)
 		if err != nil {
@@ -252,7 +252,7 @@ func TestRecountFindsWhatDiffers(t *testing.T) {
 	put(t, s, other, "x")
 	checkSums(t, s)
 	before, _ := s.Root(1)
-	edit(t, s, encodeKey(k), func([]byte) []byte { return nil })
+	edit(t, s, record.EncodeKey(k), func([]byte) []byte { return nil })
 	for i, want := range []int{1, 0} {
 		if n, err := s.Recount(t.Context(), 1); n != want || err != nil {
 			t.Errorf("recount %d: %d, %v, want %d", i, n, err, want)
@@ -262,13 +262,13 @@ func TestRecountFindsWhatDiffers(t *testing.T) {
 		t.Error("the lost record still counts")
 	}
 	// The old record of a write cannot be read: nobody knows what it counted for.
-	edit(t, s, encodeKey(other), func(b []byte) []byte { b[recordSum] ^= 1; return b })
+	edit(t, s, record.EncodeKey(other), func(b []byte) []byte { b[record.HeaderSize-1] ^= 1; return b })
 	if _, err := s.Merge(t.Context(), other, peerObject(7, 1, "healed"), replica.MergeOptions{Heal: true}); err != nil {
 		t.Fatal(err)
 	}
 	checkSums(t, s)
 	// Damaged, and replaced by what may not be all: the sum differs from the peers' until it is healed.
-	edit(t, s, encodeKey(other), func(b []byte) []byte { b[recordSum] ^= 1; return b })
+	edit(t, s, record.EncodeKey(other), func(b []byte) []byte { b[record.HeaderSize-1] ^= 1; return b })
 	if _, err := s.Merge(t.Context(), other, peerObject(7, 1, "healed"), replica.MergeOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -353,8 +353,8 @@ func TestKeys(t *testing.T) {
 		t.Errorf("the leaves have %d keys, want %d", used, len(want))
 	}
 	bad, worse := replica.Key{Partition: 1, Bucket: "b0", Key: "0"}, replica.Key{Partition: 1, Bucket: "b0", Key: "3"}
-	edit(t, s, encodeKey(bad), func(b []byte) []byte { return b[:9] })
-	edit(t, s, encodeKey(worse), func(b []byte) []byte { return b[:9] })
+	edit(t, s, record.EncodeKey(bad), func(b []byte) []byte { return b[:9] })
+	edit(t, s, record.EncodeKey(worse), func(b []byte) []byte { return b[:9] })
 	if _, err := s.Merge(t.Context(), worse, peerObject(7, 1, "x"), replica.MergeOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -372,11 +372,11 @@ func TestKeys(t *testing.T) {
 func TestLeafGolden(t *testing.T) {
 	var got []byte
 	for i := range 32 {
-		got = append(got, byte(leafOf(encodeKey(replica.Key{Partition: i, Bucket: "bücket", Key: fmt.Sprint("key", i)}))))
+		got = append(got, byte(leafOf(record.EncodeKey(replica.Key{Partition: i, Bucket: "bücket", Key: fmt.Sprint("key", i)}))))
 	}
 	checkGolden(t, "leaves.hex", got)
 	a, b := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, replica.Key{Partition: 2, Bucket: "b", Key: "k"}
-	if leafOf(encodeKey(a)) != leafOf(encodeKey(b)) {
+	if leafOf(record.EncodeKey(a)) != leafOf(record.EncodeKey(b)) {
 		t.Error("the leaf depends on the partition")
 	}
 }
@@ -410,7 +410,7 @@ func TestSumsOfADamagedHeader(t *testing.T) {
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
 	put(t, s, k, "x")
 	checkSums(t, s)
-	edit(t, s, encodeKey(k), func(b []byte) []byte { b[recordSum] ^= 1; return b })
+	edit(t, s, record.EncodeKey(k), func(b []byte) []byte { b[record.HeaderSize-1] ^= 1; return b })
 	_, err := s.Recount(t.Context(), 1)
 	must(t, err)
 	checkSums(t, s)

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 )
 
 // metrics are the store's counters and histograms. What is only looked up is in Store.register.
@@ -34,6 +36,11 @@ type metrics struct {
 
 func counter(name, help string) prometheus.Counter {
 	return prometheus.NewCounter(prometheus.CounterOpts{Namespace: "dunlin", Subsystem: "storage", Name: name, Help: help})
+}
+
+func counterFunc(name, help string, value func() uint64) prometheus.Collector {
+	opts := prometheus.CounterOpts{Namespace: "dunlin", Subsystem: "storage", Name: name, Help: help}
+	return prometheus.NewCounterFunc(opts, func() float64 { return float64(value()) })
 }
 
 func gauge(name, help string, value func() float64) prometheus.Collector {
@@ -77,11 +84,11 @@ func (s *Store) register() error {
 	status := func(get func(Status) float64) func() float64 { return func() float64 { return get(s.Status()) } }
 	all := []prometheus.Collector{
 		m.batchOps, m.commitSeconds, m.commitErrors, m.mints, m.merges, m.unchanged, m.overloaded, m.stale, m.recounted, m.reaped, m.pruned, m.hinted, m.hintsFull,
-		m.droppedParts, m.droppedKeys, m.collected, m.moved, m.paused, s.recent.hits, s.recent.missed,
-		gauge("cache_bytes", "Memory of the records that were used lately.", func() float64 { return float64(s.recent.size()) }),
-		prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Namespace: "dunlin", Subsystem: "storage", Name: "corrupt_records_total", Help: "Reads that met a corrupt record.",
-		}, func() float64 { return float64(m.corrupt.Load()) }),
+		m.droppedParts, m.droppedKeys, m.collected, m.moved, m.paused,
+		counterFunc("cache_hits_total", "Reads and writes whose record was in memory.", s.cache.Hits),
+		counterFunc("cache_misses_total", "Reads and writes whose record was looked up in the index.", s.cache.Misses),
+		gauge("cache_bytes", "Memory of the records that were used lately.", func() float64 { return float64(s.cache.Bytes()) }),
+		counterFunc("corrupt_records_total", "Reads that met a corrupt record.", m.corrupt.Load),
 		gauge("queue_ops", "Writes waiting for a shard.", status(func(st Status) float64 { return float64(st.QueueOps) })),
 		gauge("queue_bytes", "Bytes of the writes waiting for a shard.", status(func(st Status) float64 { return float64(st.QueueBytes) })),
 		gauge("lsm_bytes", "Size of badger's tables and the logs of its memtables.", func() float64 { lsm, _ := s.DataBytes(); return float64(lsm) }),
@@ -135,10 +142,10 @@ type Status struct {
 
 // Status returns the state of the store. It is cheap.
 func (s *Store) Status() Status {
-	full := s.guard.isFull(levelNoClient) // measures, if it is time
+	full := s.guard.IsFull(diskguard.NoClient) // measures, if it is time
 	st := Status{
-		Free: uint64(max(s.guard.available(), 0)), Total: s.guard.total.Load(), MinFree: s.guard.mark(levelNoClient),
-		Full: full, FullReplica: s.guard.isFull(levelNoReplica), FullDelete: s.guard.isFull(levelNothing),
+		Free: uint64(max(s.guard.Available(), 0)), Total: s.guard.Total(), MinFree: s.guard.Mark(diskguard.NoClient),
+		Full: full, FullReplica: s.guard.IsFull(diskguard.NoReplica), FullDelete: s.guard.IsFull(diskguard.Nothing),
 		Healthy: s.Healthy(), Corrupt: s.metrics.corrupt.Load(), Shards: len(s.shards),
 	}
 	for _, sh := range s.shards {
@@ -155,3 +162,6 @@ func (s *Store) DataBytes() (lsm, journal uint64) {
 	_, live := s.journal.size()
 	return u.Tables + u.Logs, uint64(live)
 }
+
+// DiskSpace returns the bytes that this process may still use on the file system of path, and the size of that file system.
+func DiskSpace(path string) (free, total uint64, err error) { return diskguard.Space(path) }

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-
 	"pgregory.net/rapid"
 
+	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -189,7 +189,7 @@ func (m *reapModel) remove(t *rapid.T) {
 	}
 	for _, st := range ks {
 		o, found := m.records[st.Key]
-		lives := lifeOf(o.Siblings) == replica.Life{} // with too few births to be pruned, so that nothing is done
+		lives := record.LifeOf(o.Siblings) == replica.Life{} // with too few births to be pruned, so that nothing is done
 		if !unmark && (!found || !lives && o.Digest(st.Key.Bucket, st.Key.Key) == st.Digest) {
 			delete(m.records, st.Key)
 			n--

@@ -5,7 +5,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -21,14 +21,14 @@ func (s *Store) Moment(ctx context.Context) (moment uint64, err error) {
 
 // HeldSince reports whether the record of a key has this digest, and was written last at or before a moment.
 func (s *Store) HeldSince(moment uint64, k replica.Key, d vclock.Digest) (held bool) {
-	key := encodeKey(s.at(k))
+	key := record.EncodeKey(s.at(k))
 	err := s.view(func(txn index.Txn) error {
 		e, found, err := txn.Get(key)
 		if err != nil || !found || e.Version > moment {
 			return err
 		}
-		h, _, err := decodeHeader(key, e.Value)
-		held = err == nil && h.digest == d && !h.incomplete
+		h, _, err := record.Decode(key, e.Value)
+		held = err == nil && h.Digest == d && !h.Incomplete
 		return err
 	})
 	return held && err == nil

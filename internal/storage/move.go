@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -101,8 +103,8 @@ func (m *mover) frames(ctx context.Context) (all bool, err error) {
 		}
 		start := f.offset - int64(len(frame))
 		err = changes(frame, func(c change) error {
-			at := location{m.g.id, uint32(start) + uint32(c.payload)}
-			if c.size == 0 || m.g.replaced.has(at.offset) {
+			at := record.Location{Segment: m.g.id, Offset: uint32(start) + uint32(c.payload)}
+			if c.size == 0 || m.g.replaced.has(at.Offset) {
 				return nil
 			}
 			here, err := m.isAt(c.key, at)
@@ -149,8 +151,8 @@ func (m *mover) referencesOf(ctx context.Context, space byte) (err error) {
 		if err != nil {
 			return readError(err)
 		}
-		if x, refers := extentOf(it.Key(), e.Value); refers && x.segment == m.g.id {
-			if err := m.move(it.Key(), x.location, x.size); err != nil {
+		if x, refers := extentOf(it.Key(), e.Value); refers && x.Segment == m.g.id {
+			if err := m.move(it.Key(), x.Location, x.size); err != nil {
 				return err
 			}
 		}
@@ -159,8 +161,8 @@ func (m *mover) referencesOf(ctx context.Context, space byte) (err error) {
 }
 
 // move has a record of some size written again if it is at a place.
-func (m *mover) move(key []byte, at location, size int) error {
-	k, err := decodeKey(key)
+func (m *mover) move(key []byte, at record.Location, size int) error {
+	k, err := record.DecodeKey(key)
 	target, hint := ring.NodeID{}, key[0] == spaceHint
 	if hint {
 		target, k, err = decodeHintKey(key)
@@ -169,7 +171,7 @@ func (m *mover) move(key []byte, at location, size int) error {
 		return err
 	}
 	if !m.begun { // moving only a part would give nothing back, and use up the room that is kept for deletes
-		if err := m.s.guard.fits(levelNothing, m.g.live.Load()); err != nil {
+		if err := m.s.guard.Fits(diskguard.Nothing, m.g.live.Load()); err != nil {
 			return err
 		}
 		m.begun = true
@@ -177,7 +179,7 @@ func (m *mover) move(key []byte, at location, size int) error {
 	for {
 		o := m.s.newOp()
 		o.hint, o.target = hint, target
-		o.k, o.move, o.at, o.level, o.size = m.s.outside(k), true, at, levelNothing, int64(size)+opOverhead
+		o.k, o.move, o.at, o.level, o.size = m.s.outside(k), true, at, diskguard.Nothing, int64(size)+opOverhead
 		o.opt.Cold = true
 		o.then = func(o *op) {
 			m.note(o.err)
@@ -217,9 +219,9 @@ func (m *mover) note(err error) {
 
 // isAt reports whether the index had the payload of a record at a place when the collection of the segment began. Since then
 // nothing can have come there.
-func (m *mover) isAt(key []byte, at location) (here bool, err error) {
+func (m *mover) isAt(key []byte, at record.Location) (here bool, err error) {
 	// Memory may lack a commit that is not acknowledged yet. So only a later place there shows that the record has left this one.
-	if is, ok := m.s.recent.peek(key); ok && (is == at || is.segment > at.segment) {
+	if is, ok := m.s.cache.Locate(key); ok && (is == at || is.Segment > at.Segment) {
 		return is == at, nil
 	}
 	defer m.s.recoverRead(&err)
@@ -228,7 +230,7 @@ func (m *mover) isAt(key []byte, at location) (here bool, err error) {
 		return false, readError(err)
 	}
 	x, ok := extentOf(key, e.Value) // a damaged record refers to nothing
-	return found && ok && x.location == at, nil
+	return found && ok && x.Location == at, nil
 }
 
 // move has the record written again, if it is where the op says.
@@ -237,13 +239,13 @@ func (b *batch) move(o *op, e *entry) {
 		return // it is another by now
 	}
 	if e.corrupt && e.err == nil { // a write of this batch was to replace the hint, and was refused
-		o.err = corrupt("a hint")
+		o.err = record.Corrupt("a hint")
 		return
 	}
 	if e.err == nil {
 		b.rewrite(e)
 	}
 	if o.err = e.err; e.dirty {
-		b.sh.s.metrics.moved.Add(float64(e.old.header.size))
+		b.sh.s.metrics.moved.Add(float64(e.old.header.Size))
 	}
 }

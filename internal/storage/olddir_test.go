@@ -16,6 +16,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 )
 
 // unpack writes the fixture of a data directory to a new one.
@@ -262,8 +263,8 @@ func TestADamagedLogOfFormat1IsNoticed(t *testing.T) {
 			o, k := Options{Partitions: 4}, replica.Key{Partition: 1, Bucket: "b", Key: "1"}
 			s, d := openTest(t, unpack(t, "datadir-v1.tar.gz"), o)
 			put(t, s, k, "acknowledged")
-			var record []byte // a small one is as in format 1
-			edit(t, s, encodeKey(k), func(b []byte) []byte { record = bytes.Clone(b); return record })
+			var stored []byte // a small one is as in format 1
+			edit(t, s, record.EncodeKey(k), func(b []byte) []byte { stored = bytes.Clone(b); return stored })
 			closeTest(t, s, d)
 
 			dir, image := unpack(t, "datadir-v1.tar.gz"), t.TempDir()
@@ -274,7 +275,7 @@ func TestADamagedLogOfFormat1IsNoticed(t *testing.T) {
 			x, err := index.Open(filepath.Join(dir, dataName), index.Options{Logger: slog.New(slog.DiscardHandler)})
 			must(t, err)
 			defer x.Close(time.Minute)
-			for _, e := range [][2][]byte{{metaKey("early"), seal(metaMagic, "early", []byte("first commit"))}, {encodeKey(k), record}} {
+			for _, e := range [][2][]byte{{metaKey("early"), seal(metaMagic, "early", []byte("first commit"))}, {record.EncodeKey(k), stored}} {
 				b := x.Bulk()
 				must(t, errors.Join(b.Set(e[0], e[1]), b.Commit()))
 			}

@@ -8,11 +8,11 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/index"
-	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -100,7 +100,7 @@ func (o Options) withDefaults() (Options, error) {
 		o.QueueBytes = 64 << 20
 	}
 	if o.CacheBytes == 0 {
-		o.CacheBytes = defaultCache
+		o.CacheBytes = 64 << 20
 	}
 	if o.HintBytes == 0 {
 		o.HintBytes = 256 << 20
@@ -137,7 +137,7 @@ func (o Options) withDefaults() (Options, error) {
 		o.Commit = func(commit func() error) error { return commit() }
 	}
 	if o.Statfs == nil {
-		o.Statfs = DiskSpace
+		o.Statfs = diskguard.Space
 	}
 	return o, nil
 }

@@ -2,22 +2,19 @@ package storage
 
 import (
 	"errors"
-	"slices"
 
+	"github.com/dunlindb/dunlin/internal/storage/cache"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// recallOutline reads a record as recall does, but without the values if it can: then the record is outlined (see packed.go).
-func (s *Store) recallOutline(r recalled) (l loaded, err error) {
-	if len(r.outline) == 0 {
-		return s.recall(r, true, (*journal).read)
-	}
-	if l, err = s.recall(r, false, nil); err != nil {
+// recallOutline is recall without the values, if the cache has the record's outline.
+func (s *Store) recallOutline(r cache.Entry) (l loaded, err error) {
+	outline, ok := s.cache.Outline(r)
+	if l, err = s.recall(r, !ok, (*journal).read); err != nil || !ok {
 		return l, err
 	}
-	l.outlined, l.record.Own = true, l.header.own
-	l.record.Object = s.recent.names.object(r.outline, l.header.own)
-	return l, err
+	l.outlined, l.record = true, vclock.Record{Object: outline, Own: l.header.Own}
+	return l, nil
 }
 
 // complete reads the values of an entry that has none. If it cannot, the entry is one that cannot be read.
@@ -35,11 +32,4 @@ func (b *batch) rewrite(e *entry) {
 		b.complete(e)
 	}
 	e.dirty = e.dirty || e.err == nil
-}
-
-// keepsAny reports whether next has a sibling of cur.
-func keepsAny(next, cur vclock.Object) bool {
-	return slices.ContainsFunc(next.Siblings, func(n vclock.Sibling) bool {
-		return slices.ContainsFunc(cur.Siblings, func(c vclock.Sibling) bool { return c.Dot == n.Dot })
-	})
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -36,7 +36,7 @@ func TestBirthsArePruned(t *testing.T) {
 		return replica.Statement{Key: k, Digest: ack.Digest}
 	}
 	long := state(in("long"), worn("kept", 60))
-	state(in("short"), worn("kept", pruneFrom-1))
+	state(in("short"), worn("kept", record.WornFrom-1))
 	large := state(in("large"), worn(string(bytes.Repeat([]byte("x"), pruneMost)), 60))
 	expires := worn("kept", 60)
 	expires.Siblings[0].Expiry = time.Now().Add(time.Hour).UnixMilli()

@@ -7,7 +7,8 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/cache"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -49,17 +50,17 @@ func (s *Store) Recent(k replica.Key, known vclock.Digest, digestOnly bool) (st 
 		return Stored{}, false
 	}
 	round := s.rounds.get(k.Partition)
-	var room [usuallyPacked]byte
-	r, _, found := s.recent.find(encodeKey(k), room[:0])
+	var room [cache.UsualSize]byte
+	r, _, found := s.cache.Find(record.EncodeKey(k), room[:0])
 	if !found {
 		return Stored{}, false
 	}
-	values := !digestOnly && r.header.digest != known
+	values := !digestOnly && r.Header.Digest != known
 	l, err := s.recall(r, values, (*journal).readNow)
 	if err != nil || s.opened() != nil || s.rounds.get(k.Partition) != round {
 		return Stored{}, false
 	}
-	return Stored{Record: l.record, Digest: l.header.digest, Found: true, Round: round}, true
+	return Stored{Record: l.record, Digest: l.header.Digest, Found: true, Round: round}, true
 }
 
 func (s *Store) get(k replica.Key, values, recent bool) (st Stored, err error) {
@@ -89,14 +90,14 @@ func (s *Store) get(k replica.Key, values, recent bool) (st Stored, err error) {
 
 // look reads a record, whatever the round.
 func (s *Store) look(k replica.Key, values, recent bool) (st Stored, err error) {
-	key := encodeKey(k)
+	key := record.EncodeKey(k)
 	var moment uint64
 	if recent {
-		var room [usuallyPacked]byte
-		r, when, found := s.recent.get(key, room[:0])
+		var room [cache.UsualSize]byte
+		r, when, found := s.cache.Get(key, room[:0])
 		if found { // else, and where it has moved or is damaged, the index tells
 			if l, err := s.recall(r, values, (*journal).read); err == nil {
-				return Stored{Record: l.record, Digest: l.header.digest, Found: true}, s.opened()
+				return Stored{Record: l.record, Digest: l.header.Digest, Found: true}, s.opened()
 			}
 		}
 		moment = when
@@ -105,12 +106,12 @@ func (s *Store) look(k replica.Key, values, recent bool) (st Stored, err error) 
 		var l loaded
 		if values {
 			if l, err = s.load(txn, k, key); err == nil && recent && l.cacheable() {
-				s.recent.keep(key, l, moment)
+				s.cache.Keep(key, l.cached(), moment)
 			}
 		} else {
 			l, err = s.verify(txn, k, key)
 		}
-		st = Stored{Record: l.record, Digest: l.header.digest, Found: l.found, Incomplete: l.header.incomplete}
+		st = Stored{Record: l.record, Digest: l.header.Digest, Found: l.found, Incomplete: l.header.Incomplete}
 		return err
 	})
 	return st, err
@@ -120,40 +121,39 @@ func (s *Store) look(k replica.Key, values, recent bool) (st Stored, err error) 
 type loaded struct {
 	found   bool
 	version uint64 // the index's; 0 if it was in memory
-	header  header
+	header  record.Header
 	record  vclock.Record
-	at      location // of the payload, if that is in the journal; set also when it is corrupt
-	value   []byte   // the index's; nil if it was in memory
-	payload []byte   // which the record's values are parts of
+	at      record.Location // of the payload, if that is in the journal; set also when it is corrupt
+	value   []byte          // the index's; nil if it was in memory
+	payload []byte          // which the record's values are parts of
 	// outlined: the record has no values yet.
 	outlined bool
 }
 
-// at is where the value is in the journal, if it is there.
-func (r recalled) at() location {
-	if !r.header.journaled {
-		return location{}
-	}
-	ref, _ := decodeReference(r.payload) // which was checked when it was read from the disk, or has never been there
-	return ref.location
+// cacheable reports whether the record exists and is complete.
+func (l *loaded) cacheable() bool { return l.found && !l.header.Incomplete }
+
+// cached returns a record that was read from the index in the form that the cache stores.
+func (l *loaded) cached() cache.Record {
+	return cache.Record{Header: l.header, Payload: l.value[record.HeaderSize:], Object: &l.record.Object}
 }
 
 // recall reads a record that is in memory. Without values it is the header alone.
-func (s *Store) recall(r recalled, values bool, read func(*journal, location, []byte) error) (l loaded, err error) {
-	l.found, l.header, l.at = true, r.header, r.at()
+func (s *Store) recall(r cache.Entry, values bool, read func(*journal, record.Location, []byte) error) (l loaded, err error) {
+	l.found, l.header, l.at = true, r.Header, r.Location()
 	switch {
 	case !values:
 		return l, nil
-	case l.header.journaled:
-		ref, _ := decodeReference(r.payload)
-		if l.payload, err = s.journal.payload(ref, l.header.size, read); err != nil {
+	case l.header.Journaled:
+		ref, _ := record.DecodeReference(r.Payload)
+		if l.payload, err = s.journal.payload(ref, l.header.Size, read); err != nil {
 			return loaded{}, err
 		}
 	default:
-		l.payload = bytes.Clone(r.payload)
+		l.payload = bytes.Clone(r.Payload)
 	}
-	l.record.Own = l.header.own
-	l.record.Object, err = decodeObject(l.payload)
+	l.record.Own = l.header.Own
+	l.record.Object, err = record.DecodeObject(l.payload)
 	return l, err
 }
 
@@ -163,12 +163,12 @@ func (s *Store) load(txn index.Txn, k replica.Key, key []byte) (l loaded, err er
 	if l, err = s.fetch(txn, key); err != nil || !l.found {
 		return l, err
 	}
-	object, err := decodeObject(l.payload)
+	object, err := record.DecodeObject(l.payload)
 	if err != nil {
 		l.found = false
 		return l, err
 	}
-	l.record = vclock.Record{Object: object, Own: l.header.own}
+	l.record = vclock.Record{Object: object, Own: l.header.Own}
 	return l, nil
 }
 
@@ -186,7 +186,7 @@ func (s *Store) fetch(txn index.Txn, key []byte) (l loaded, err error) {
 	for tries := 0; errors.Is(err, errMoved); tries++ {
 		// The snapshot is older than the collection of a segment. What it showed was written again since, or replaced.
 		if tries == 3 {
-			return l, corrupt("its segment of the journal is gone")
+			return l, record.Corrupt("its segment of the journal is gone")
 		}
 		now := s.index.Snapshot()
 		l, err = s.fetchFrom(now, key)
@@ -214,18 +214,18 @@ func (s *Store) fetchFrom(txn index.Txn, key []byte) (l loaded, err error) {
 
 // encoded checks the index's value for a record and gives the encoded object, from wherever it is.
 func (s *Store) encoded(l *loaded, key, b []byte) ([]byte, error) {
-	h, payload, err := decodeHeader(key, b)
+	h, payload, err := record.Decode(key, b)
 	if err != nil {
 		return nil, err
 	}
 	l.header = h
-	if h.journaled {
-		ref, err := decodeReference(payload)
+	if h.Journaled {
+		ref, err := record.DecodeReference(payload)
 		if err != nil {
 			return nil, err
 		}
-		l.at = ref.location
-		return s.journal.payload(ref, h.size, (*journal).read)
+		l.at = ref.Location
+		return s.journal.payload(ref, h.Size, (*journal).read)
 	}
 	return payload, nil
 }
@@ -233,7 +233,7 @@ func (s *Store) encoded(l *loaded, key, b []byte) ([]byte, error) {
 func (s *Store) noteCorrupt(k replica.Key, err *error) {
 	if errors.Is(*err, ErrCorrupt) {
 		s.metrics.corrupt.Add(1)
-		s.recent.forget(encodeKey(k))
+		s.cache.Forget(record.EncodeKey(k))
 		s.opt.Corrupt(s.outside(k))
 		if last := s.lastCorrupt.Load(); time.Since(s.begin) >= time.Duration(last) &&
 			s.lastCorrupt.CompareAndSwap(last, int64(time.Since(s.begin)+time.Second)) { // a damaged key may be a busy one

@@ -10,7 +10,8 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -24,7 +25,6 @@ const (
 // lives for good, on the same proof and in the same round as a record of tombstones goes. Which of both a statement is
 // about, its record says: one whose last sibling has an expiry is removed when that is over, and never pruned.
 const (
-	pruneFrom  = 24          // entries of a context
 	pruneLeast = 12          // entries of which nothing is needed
 	pruneAge   = time.Second // since the last write: more are likely to follow
 	pruneMost  = 64 << 10    // bytes of an object
@@ -86,13 +86,13 @@ func (s *Store) Candidates(ctx context.Context, p, limit int, now time.Time, min
 		err := s.view(func(txn index.Txn) error {
 			s.ages.note(time.Now(), txn.Version(), s.opt.Limits.Window)
 			return c.run(txn, func(e *replica.KeyEntry, object, v []byte) (bool, error) {
-				h, _, err := decodeHeader(object, v)
-				if err != nil || e.Removing || h.incomplete {
+				h, _, err := record.Decode(object, v)
+				if err != nil || e.Removing || h.Incomplete {
 					return false, nil
 				}
-				e.Digest = h.digest
-				prune := h.worn && h.mayPrune() && h.size <= room
-				if !prune && !h.life.Over(millis) {
+				e.Digest = h.Digest
+				prune := h.Worn && mayPrune(h) && h.Size <= room
+				if !prune && !h.Life.Over(millis) {
 					return false, nil
 				}
 				encoded, err := s.encoded(new(loaded), object, v)
@@ -100,10 +100,10 @@ func (s *Store) Candidates(ctx context.Context, p, limit int, now time.Time, min
 					s.noteCorrupt(replica.Key{Partition: c.g.slice(p), Bucket: e.Bucket, Key: e.Key}, &err)
 					return false, nil
 				}
-				o, err := decodeObject(encoded)
+				o, err := record.DecodeObject(encoded)
 				o = s.dated(o, millis, c.version)
 				if prune && err == nil && worthPruning(o, millis) {
-					room -= h.size
+					room -= h.Size
 					return true, nil
 				}
 				if prune {
@@ -130,7 +130,7 @@ func (s *Store) Candidates(ctx context.Context, p, limit int, now time.Time, min
 }
 
 // mayPrune reports whether a record can be pruned at all: something in it lives for good, and it is not large.
-func (h header) mayPrune() bool { return h.life == replica.Life{} && h.size <= pruneMost }
+func mayPrune(h record.Header) bool { return h.Life == replica.Life{} && h.Size <= pruneMost }
 
 func worthPruning(o vclock.Object, now int64) bool {
 	for i := range o.Siblings {
@@ -186,7 +186,7 @@ func (s *Store) Confirm(ctx context.Context, p int, primary bool, ks []replica.S
 	if ks, err = s.stated(p, ks); err != nil {
 		return nil, err
 	}
-	if err := s.guard.check(levelNothing); err != nil { // it could not enter the round, and the others would refuse its objects
+	if err := s.guard.Check(diskguard.Nothing); err != nil { // it could not enter the round, and the others would refuse its objects
 		return nil, err
 	}
 	for range 2 {
@@ -266,7 +266,7 @@ func (j *judge) one(st replica.Statement) (bool, error) {
 	if j.s.partition(st.Key) != j.p {
 		return false, nil // by another number than it has here
 	}
-	key := encodeKey(st.Key)
+	key := record.EncodeKey(st.Key)
 	if _, suspect := j.suspects[string(key)]; suspect {
 		return false, nil
 	}
@@ -287,11 +287,11 @@ func (j *judge) one(st replica.Statement) (bool, error) {
 		return !l.found, nil
 	}
 	h := l.header
-	if !l.found || h.incomplete || h.digest != st.Digest {
+	if !l.found || h.Incomplete || h.Digest != st.Digest {
 		return false, nil
 	}
-	if !h.mayPrune() {
-		return h.life.Over(j.now) && j.forgotten(st.Key, key, h), nil
+	if !mayPrune(h) {
+		return h.Life.Over(j.now) && j.forgotten(st.Key, key, h), nil
 	}
 	if l, err = j.s.load(j.txn, st.Key, key); err != nil {
 		return false, nil // it is there, whatever it is
@@ -302,9 +302,9 @@ func (j *judge) one(st replica.Statement) (bool, error) {
 
 // forgotten reports whether no request that the record knows can come again. Each primary judges that by its own clock, since
 // the driver's may be ahead.
-func (j *judge) forgotten(k replica.Key, key []byte, h header) bool {
-	if !h.life.Deleted && h.size > pruneMost { // too much to read while all writers stand
-		return h.life.Over(j.now - j.s.opt.Limits.Window.Milliseconds())
+func (j *judge) forgotten(k replica.Key, key []byte, h record.Header) bool {
+	if !h.Life.Deleted && h.Size > pruneMost { // too much to read while all writers stand
+		return h.Life.Over(j.now - j.s.opt.Limits.Window.Milliseconds())
 	}
 	l, err := j.s.load(j.txn, k, key)
 	return err == nil && !j.s.remembers(j.s.dated(l.record.Object, j.now, l.version), j.now)
@@ -339,7 +339,7 @@ func (s *Store) EnterRound(ctx context.Context, p int, round uint64, primary boo
 	if err := s.Healthy(); err != nil {
 		return nil, err
 	}
-	if err := s.guard.check(levelNothing); err != nil {
+	if err := s.guard.Check(diskguard.Nothing); err != nil {
 		return nil, err
 	}
 	if err := s.syncDisk(); err != nil { // most of it before the writers stand
@@ -369,7 +369,7 @@ func (s *Store) EnterRound(ctx context.Context, p int, round uint64, primary boo
 func (s *Store) entered(round uint64, ks []replica.Statement) []bool {
 	out := make([]bool, len(ks))
 	for i, st := range ks {
-		r, ok := s.removing.get(st.Key.Partition, encodeKey(st.Key))
+		r, ok := s.removing.get(st.Key.Partition, record.EncodeKey(st.Key))
 		out[i] = ok && r == removing{round, st.Digest}
 	}
 	return out
@@ -387,7 +387,7 @@ func (s *Store) enter(p int, round uint64, primary bool, ks []replica.Statement)
 	added := make(map[string]removing)
 	for i, st := range ks {
 		if confirmed[i] {
-			added[string(encodeKey(st.Key))] = removing{round, st.Digest}
+			added[string(record.EncodeKey(st.Key))] = removing{round, st.Digest}
 		}
 	}
 	if err := writeRound(txn, slice, round, earlier, added); err != nil {
@@ -448,7 +448,7 @@ func (s *Store) Removing(p int) []replica.Statement {
 	slice := s.groups().slice(p)
 	for _, object := range s.removing.list(slice) {
 		r, ok := s.removing.get(slice, []byte(object))
-		if k, err := decodeKey(bytes.Clone([]byte(object))); ok && err == nil && s.partition(k) == p {
+		if k, err := record.DecodeKey(bytes.Clone([]byte(object))); ok && err == nil && s.partition(k) == p {
 			out = append(out, replica.Statement{Key: s.outside(k), Digest: r.digest})
 		}
 	}

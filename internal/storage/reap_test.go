@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -247,13 +247,13 @@ func TestCrashWhileReaping(t *testing.T) {
 
 func TestRemovingGolden(t *testing.T) {
 	k, r := goldenRecord()
-	key := removingKey(encodeKey(k))
+	key := removingKey(record.EncodeKey(k))
 	b := encodeRemoving(key, removing{0x0102030405060708, r.Digest(k.Bucket, k.Key)})
 	checkGolden(t, "removing.hex", append(key, b...))
 }
 
 func FuzzRemoving(f *testing.F) {
-	key := removingKey(encodeKey(replica.Key{Partition: 1, Bucket: "b", Key: "k"}))
+	key := removingKey(record.EncodeKey(replica.Key{Partition: 1, Bucket: "b", Key: "k"}))
 	f.Add(encodeRemoving(key, removing{7, vclock.Digest{1}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if r, err := decodeRemoving(key, b); err == nil && string(encodeRemoving(key, r)) != string(b) {

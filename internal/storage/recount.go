@@ -9,6 +9,8 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/cache"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 )
 
 // recountPause is how long the store waits before it counts a partition again that it could not count.
@@ -72,7 +74,7 @@ func (c *census) add(sums map[int]*[replica.Leaves]sum, key []byte) error {
 	is := c.tally(key, e.Value)
 	if is.corrupt {
 		c.corrupt++
-		if p := c.g.partition(key); c.s.recent.forget(key) && c.s.forest.tree(p) != nil {
+		if p := c.g.partition(key); c.s.cache.Forget(key) && c.s.forest.tree(p) != nil {
 			c.s.forest.markDirty(p) // a write that went by what was kept may have taken off another amount than is counted here
 		}
 	}
@@ -89,22 +91,22 @@ func (c *census) add(sums map[int]*[replica.Leaves]sum, key []byte) error {
 
 // tally is what a record counts for.
 func (c *census) tally(key, value []byte) tally {
-	h, payload, err := decodeHeader(key, value)
+	h, payload, err := record.Decode(key, value)
 	if err != nil {
 		return headlessTally(key)
 	}
 	if c.fills {
-		if x, ok := extentOf(key, value); ok && !c.s.journal.count(x.location, x.size) {
-			return h.unreadable() // its segment is lost
+		if x, ok := extentOf(key, value); ok && !c.s.journal.count(x.Location, x.size) {
+			return unreadableTally(h) // its segment is lost
 		}
-		if !h.incomplete && c.s.recent.fill(key, h, payload) {
+		if !h.Incomplete && c.s.cache.Fill(key, cache.Record{Header: h, Payload: payload}) {
 			c.kept++
 		}
 	}
-	if c.deep && h.journaled && c.damaged(key) {
-		return h.unreadable()
+	if c.deep && h.Journaled && c.damaged(key) {
+		return unreadableTally(h)
 	}
-	return h.tally()
+	return headerTally(h)
 }
 
 // name has the bucket of a record listed. Damage of the journal may have taken the bucket's name and left the record.
@@ -134,7 +136,7 @@ func (c *census) damaged(key []byte) bool {
 	if !errors.Is(err, ErrCorrupt) {
 		return false
 	}
-	if k, err := decodeKey(key); err == nil {
+	if k, err := record.DecodeKey(key); err == nil {
 		c.s.opt.Corrupt(c.s.outside(k))
 	}
 	return true
@@ -223,7 +225,7 @@ func (s *Store) buildTrees(before index.Txn) {
 func (s *Store) build(before index.Txn) {
 	defer before.Discard()
 	defer close(s.forest.built)
-	defer s.recent.filled()
+	defer s.cache.EndFill()
 	if s.opt.Partitions == 0 {
 		return
 	}

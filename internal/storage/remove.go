@@ -7,7 +7,8 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/internal/wire"
 )
 
@@ -54,7 +55,7 @@ func (s *Store) finish(ctx context.Context, p int, round uint64, ks []replica.St
 	if err := s.Healthy(); err != nil {
 		return err
 	}
-	if err := s.guard.check(levelNothing); err != nil {
+	if err := s.guard.Check(diskguard.Nothing); err != nil {
 		return err
 	}
 	err = s.exclusive(ctx, func() error {
@@ -69,7 +70,7 @@ func (s *Store) finish(ctx context.Context, p int, round uint64, ks []replica.St
 		}
 		var unmarked []string
 		for _, st := range ks {
-			object := encodeKey(st.Key)
+			object := record.EncodeKey(st.Key)
 			if m, ok := s.removing.get(slice, object); !ok || m.round != round {
 				continue
 			}
@@ -113,7 +114,7 @@ func (r *removal) take(st replica.Statement) error {
 	if r.s.drops.has(r.s.partition(st.Key)) {
 		return nil // a pruned record could be written behind its deletion
 	}
-	key := encodeKey(st.Key)
+	key := record.EncodeKey(st.Key)
 	l, err := r.s.verify(r.txn.Txn, st.Key, key)
 	switch {
 	case errors.Is(err, ErrCorrupt):
@@ -126,15 +127,15 @@ func (r *removal) take(st replica.Statement) error {
 			return nil
 		}
 		r.again = append(r.again, key)
-	case l.header.incomplete || l.header.digest != st.Digest:
+	case l.header.Incomplete || l.header.Digest != st.Digest:
 		return nil
-	case l.header.mayPrune():
+	case mayPrune(l.header):
 		return r.prune(st.Key, key)
-	case l.header.life == replica.Life{}:
+	case l.header.Life == replica.Life{}:
 		return nil // nobody states that
 	default:
 		r.gone++
-		r.entries = append(r.entries, &entry{key: key, k: st.Key, was: l.header.tally(), old: l})
+		r.entries = append(r.entries, &entry{key: key, k: st.Key, was: headerTally(l.header), old: l})
 	}
 	r.dirty = true
 	if err := r.txn.Delete(key); err != nil {
@@ -153,12 +154,12 @@ func (r *removal) prune(k replica.Key, key []byte) error {
 	if !ok {
 		return nil
 	}
-	e := &entry{key: key, k: k, rec: next, digest: next.Digest(k.Bucket, k.Key), was: l.header.tally(), old: l}
+	e := &entry{key: key, k: k, rec: next, digest: next.Digest(k.Bucket, k.Key), was: headerTally(l.header), old: l}
 	enc := wire.NewEncoder()
 	defer enc.Free()
 	next.Encode(enc)
-	h := newHeader(next, e.digest, false)
-	h.size = len(enc.Bytes())
+	h := record.NewHeader(next, e.digest, false)
+	h.Size = len(enc.Bytes())
 	if err := r.txn.setRecord(e, h, enc.Bytes()); err != nil {
 		return fmt.Errorf("%w: %w", ErrTooLarge, err)
 	}
@@ -188,7 +189,7 @@ func (r *removal) settle(err error) {
 		}
 		r.s.forest.update(r.s.partition(e.k), e, is)
 		r.s.follow(e, err)
-		r.s.recent.forget(e.key)
+		r.s.cache.Forget(e.key)
 	}
 	for _, key := range r.again {
 		if err == nil {

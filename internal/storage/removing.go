@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -114,10 +115,10 @@ func encodeRemoving(key []byte, r removing) []byte {
 func decodeRemoving(key, b []byte) (removing, error) {
 	data, err := unseal(removingMagic, string(key), b)
 	if err != nil {
-		return removing{}, corrupt("key under removal: %v", err)
+		return removing{}, record.Corrupt("key under removal: %v", err)
 	}
 	if len(data) != removingSize {
-		return removing{}, corrupt("key under removal of %d bytes", len(data))
+		return removing{}, record.Corrupt("key under removal of %d bytes", len(data))
 	}
 	return removing{binary.BigEndian.Uint64(data), vclock.Digest(data[8:])}, nil
 }
@@ -129,7 +130,7 @@ func (s *Store) loadRemoving() error {
 	return s.each(spaceRemoving, func(key, v []byte) error {
 		object := slices.Clone(key)
 		object[0] = spaceObject
-		k, err := decodeKey(object)
+		k, err := record.DecodeKey(object)
 		r, err2 := decodeRemoving(key, v)
 		if err := errors.Join(err, err2); err != nil {
 			s.log.Error("a key under removal cannot be read", "op", "open", "partition", k.Partition, "err", err)

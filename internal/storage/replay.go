@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -273,7 +274,7 @@ func (r *replay) frames(f *frames) error {
 			r.next = max(r.next, number) // a start that could not read some frames has used their numbers again
 		}
 		r.next++
-		r.latest = extent{location{f.g.id, uint32(f.offset) - uint32(len(frame))}, len(frame)}
+		r.latest = extent{record.Location{Segment: f.g.id, Offset: uint32(f.offset) - uint32(len(frame))}, len(frame)}
 		if err := r.apply(frame, position{f.g.id, f.offset, r.next}); err != nil {
 			return err
 		}
@@ -306,7 +307,7 @@ func (r *replay) salvage(g *segment, from, to int64) error {
 	}
 	for at := frameHeader; at < len(b); {
 		c, err := parseChange(b[at:])
-		if err != nil || !c.isRecord(location{g.id, uint32(from) + uint32(at+c.payload)}) {
+		if err != nil || !c.isRecord(record.Location{Segment: g.id, Offset: uint32(from) + uint32(at+c.payload)}) {
 			return nil
 		}
 		key, value := bytes.Clone(c.key), bytes.Clone(c.value)
@@ -322,13 +323,13 @@ func (r *replay) salvage(g *segment, from, to int64) error {
 }
 
 // holds reports whether a record's value, which is in the journal, is whole. One without such a value has proven itself.
-func holds(key, record, value []byte) bool {
-	h, payload, err := decodeHeader(key, record)
-	if err != nil || !h.journaled {
+func holds(key, stored, value []byte) bool {
+	h, payload, err := record.Decode(key, stored)
+	if err != nil || !h.Journaled {
 		return err == nil
 	}
-	ref, err := decodeReference(payload)
-	return err == nil && xxhash.Sum64(value) == ref.sum
+	ref, err := record.DecodeReference(payload)
+	return err == nil && xxhash.Sum64(value) == ref.Sum
 }
 
 // lostRecord is what is left of a record whose value is lost.
@@ -336,9 +337,9 @@ func lostRecord(key []byte) []byte {
 	e := wire.NewEncoder()
 	defer e.Free()
 	vclock.Record{}.Encode(e)
-	h := newHeader(vclock.Record{}, vclock.Digest{}, true)
-	h.size = len(e.Bytes())
-	return h.encode(key, e.Bytes())
+	h := record.NewHeader(vclock.Record{}, vclock.Digest{}, true)
+	h.Size = len(e.Bytes())
+	return h.Encode(key, e.Bytes())
 }
 
 // apply tells the index one commit. Its changes may come to be in two transactions; then all are told again if this is cut short.

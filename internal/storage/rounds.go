@@ -7,7 +7,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -69,14 +69,14 @@ func encodeRound(key []byte, round uint64) []byte {
 
 func decodeRound(key, b []byte) (p int, round uint64, err error) {
 	if len(key) != 3 || key[0] != spaceRound {
-		return 0, 0, corrupt("not the key of a reap round")
+		return 0, 0, record.Corrupt("not the key of a reap round")
 	}
 	data, err := unseal(roundMagic, string(key), b)
 	if err != nil {
-		return 0, 0, corrupt("reap round: %v", err)
+		return 0, 0, record.Corrupt("reap round: %v", err)
 	}
 	if len(data) != roundSize {
-		return 0, 0, corrupt("reap round of %d bytes", len(data))
+		return 0, 0, record.Corrupt("reap round of %d bytes", len(data))
 	}
 	return int(binary.BigEndian.Uint16(key[1:])), binary.BigEndian.Uint64(data), nil
 }

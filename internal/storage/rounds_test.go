@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -159,7 +159,7 @@ func TestUnreadableRound(t *testing.T) {
 	s, d := openTest(t, path, Options{})
 	st := tombstone(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "k"})
 	enter(t, s, 1, 9, true, st)
-	edit(t, s, removingKey(encodeKey(st.Key)), func(b []byte) []byte { return b[:len(b)-1] })
+	edit(t, s, removingKey(record.EncodeKey(st.Key)), func(b []byte) []byte { return b[:len(b)-1] })
 	closeTest(t, s, d)
 	s, d = openTest(t, path, Options{})
 	if s.Round(1) != 9 || len(s.Removing(1)) != 0 || enter(t, s, 1, 9, true, st)[0] {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -192,8 +192,8 @@ func TestCollectionOnAFullDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.free.Store(guardSlack / 4)
-	s.guard.measure()
+	d.free.Store(diskguard.Slack / 4)
+	s.guard.Measure()
 	if err := s.collectTo(t.Context(), 0, worthNow, true); err != nil {
 		t.Error(err)
 	}

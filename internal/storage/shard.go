@@ -155,7 +155,7 @@ func (sh *shard) committed(b *batch) {
 		}
 	}
 	sh.s.buckets.add(b.buckets)
-	sh.s.guard.wrote(b.written)
+	sh.s.guard.Wrote(b.written)
 }
 
 func (sh *shard) suspect(key []byte) bool {
@@ -185,7 +185,7 @@ func (b *batch) answer(err error) {
 		if err != nil && o.err == nil {
 			o.err = fmt.Errorf("%w: %w", ErrCommit, err)
 		}
-		b.sh.s.guard.release(o.held)
+		b.sh.s.guard.Release(o.held)
 		if o.then != nil {
 			o.then(o)
 		} else {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -42,7 +42,7 @@ func TestStatements(t *testing.T) {
 	mint("another digest", vclock.Write{Deleted: true})
 	o := get(t, s, key("incomplete")).Record.Object
 	for _, name := range []string{"corrupt", "incomplete"} {
-		edit(t, s, encodeKey(key(name)), func(b []byte) []byte { b[recordSum] ^= 1; return b })
+		edit(t, s, record.EncodeKey(key(name)), func(b []byte) []byte { b[record.HeaderSize-1] ^= 1; return b })
 	}
 	if _, err := s.Merge(t.Context(), key("incomplete"), o, replica.MergeOptions{}); err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func TestStatements(t *testing.T) {
 	putHint(t, s, nodeA, key("hinted"), peerObject(7, 1, "x"))
 	putHint(t, s, nodeB, key("corruptly hinted"), peerObject(7, 1, "x"))
 	putHint(t, s, nodeB, key("hinted and absent"), peerObject(7, 1, "x"))
-	edit(t, s, hintKey(nodeB, encodeKey(key("corruptly hinted"))), func(b []byte) []byte { return b[:1] })
+	edit(t, s, hintKey(nodeB, record.EncodeKey(key("corruptly hinted"))), func(b []byte) []byte { return b[:1] })
 	check := func(what string, primary bool, want ...int) {
 		t.Helper()
 		got, err := s.Confirm(t.Context(), 1, primary, ks)
@@ -176,9 +176,9 @@ func TestCandidates(t *testing.T) {
 	merge("retired", func(o *vclock.Object) { o.Retired = []vclock.Retired{{ID: id, At: now.UnixMilli()}} })
 	merge("no sibling", func(o *vclock.Object) { o.Siblings = nil })
 	merge("corrupt", nil)
-	edit(t, s, encodeKey(replica.Key{Partition: 1, Bucket: "b", Key: "corrupt"}), func(b []byte) []byte { return b[:9] })
+	edit(t, s, record.EncodeKey(replica.Key{Partition: 1, Bucket: "b", Key: "corrupt"}), func(b []byte) []byte { return b[:9] })
 	merge("incomplete", nil)
-	edit(t, s, encodeKey(replica.Key{Partition: 1, Bucket: "b", Key: "incomplete"}), func(b []byte) []byte { return b[:9] })
+	edit(t, s, record.EncodeKey(replica.Key{Partition: 1, Bucket: "b", Key: "incomplete"}), func(b []byte) []byte { return b[:9] })
 	merge("incomplete", nil)
 	for after, want := range map[time.Duration]string{
 		59 * time.Second: "[]",

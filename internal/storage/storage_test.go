@@ -125,7 +125,7 @@ func edit(tb testing.TB, s *Store, key []byte, change func([]byte) []byte) {
 		return txn.Set(key, v)
 	})
 	s.snapshots.refresh()
-	s.recent.clear()
+	s.cache.Clear()
 	if err != nil {
 		tb.Fatal(err)
 	}

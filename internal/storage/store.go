@@ -15,6 +15,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/storage/cache"
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -33,7 +36,7 @@ type Store struct {
 	journal  *journal
 	log      *slog.Logger
 	shards   []*shard
-	guard    *guard
+	guard    *diskguard.Guard
 	metrics  *metrics
 	buckets  bucketSet
 	rounds   roundTable
@@ -52,7 +55,7 @@ type Store struct {
 	inTables atomic.Uint64
 
 	snapshots *snapshots
-	recent    *recent
+	cache     *cache.Cache
 	ops       sync.Pool // see newOp
 	hlc       vclock.HLC
 
@@ -111,17 +114,8 @@ func (s *Store) open() (err error) {
 	if err != nil {
 		return err
 	}
-	if disk := s.dir.disk; disk != nil {
-		s.index, err = disk.open(s.dir.turn, s.log)
-	} else {
-		paused := func(d time.Duration) { s.metrics.paused.Add(d.Seconds()) }
-		room := func(bytes uint64) error { return roomToOpen(s.dir.path, bytes, s.opt.Statfs) }
-		s.index, err = index.Open(path, index.Options{Logger: s.log, Paused: paused, Failed: s.indexFailed, Shared: positionKey, Room: room, Tune: s.opt.tune})
-	}
-	if errors.Is(err, index.ErrMerge) {
-		return unusable(s.dir.path, err)
-	} else if err != nil {
-		return damaged(s.dir.path, err)
+	if err := s.openIndex(path); err != nil {
+		return err
 	}
 	defer func() {
 		if err != nil {
@@ -150,29 +144,14 @@ func (s *Store) open() (err error) {
 	if journalDamaged {
 		s.passDamage()
 	}
-	if err := s.loadBuckets(); err != nil {
-		return damaged(s.dir.path, fmt.Errorf("read the buckets: %w", err))
-	}
-	if err := s.loadRounds(); err != nil {
-		return damaged(s.dir.path, fmt.Errorf("read the reap rounds: %w", err))
-	}
-	if err := s.loadHints(); err != nil {
-		return damaged(s.dir.path, fmt.Errorf("count the hints: %w", err))
-	}
-	if err := s.loadRemoving(); err != nil {
-		return damaged(s.dir.path, fmt.Errorf("read the keys under removal: %w", err))
-	}
-	if err := s.loadDrops(); err != nil {
-		return damaged(s.dir.path, fmt.Errorf("read what is being dropped: %w", err))
+	if err := s.loadTables(); err != nil {
+		return damaged(s.dir.path, err)
 	}
 	s.forest = newForest(s.opt.Partitions, len(s.groups().names))
-	if s.dir.disk != nil {
-		path = "memory" // what the guard asks Options.Statfs for
-	}
-	if s.guard, err = newGuard(s.opt, path, s.index.Usage, s.log); err != nil {
+	if s.guard, err = s.newGuard(path); err != nil {
 		return err
 	}
-	s.snapshots, s.recent = newSnapshots(s.index.Snapshot), newRecent(s.opt.CacheBytes)
+	s.snapshots, s.cache = newSnapshots(s.index.Snapshot), cache.New(s.opt.CacheBytes)
 	s.deleted.before = s.snapshots.version()
 	s.start()
 	if err := s.register(); err != nil {
@@ -180,6 +159,53 @@ func (s *Store) open() (err error) {
 		return err
 	}
 	return nil
+}
+
+// openIndex opens the index whose files are at path.
+func (s *Store) openIndex(path string) (err error) {
+	if disk := s.dir.disk; disk != nil {
+		s.index, err = disk.open(s.dir.turn, s.log)
+	} else {
+		paused := func(d time.Duration) { s.metrics.paused.Add(d.Seconds()) }
+		room := func(bytes uint64) error { return diskguard.RoomToOpen(s.dir.path, bytes, s.opt.Statfs) }
+		s.index, err = index.Open(path, index.Options{Logger: s.log, Paused: paused, Failed: s.indexFailed, Shared: positionKey, Room: room, Tune: s.opt.tune})
+	}
+	if errors.Is(err, index.ErrMerge) {
+		return unusable(s.dir.path, err)
+	} else if err != nil {
+		return damaged(s.dir.path, err)
+	}
+	return nil
+}
+
+// loadTables reads the tables that the store keeps in memory from the index.
+func (s *Store) loadTables() error {
+	for _, table := range []struct {
+		what string
+		load func() error
+	}{
+		{"read the buckets", s.loadBuckets},
+		{"read the reap rounds", s.loadRounds},
+		{"count the hints", s.loadHints},
+		{"read the keys under removal", s.loadRemoving},
+		{"read what is being dropped", s.loadDrops},
+	} {
+		if err := table.load(); err != nil {
+			return fmt.Errorf("%s: %w", table.what, err)
+		}
+	}
+	return nil
+}
+
+// newGuard returns the guard of the disk that holds path.
+func (s *Store) newGuard(path string) (*diskguard.Guard, error) {
+	if s.dir.disk != nil {
+		path = "memory" // the guard passes it to Options.Statfs
+	}
+	return diskguard.New(diskguard.Options{
+		Path: path, MinFree: s.opt.MinFree, ObjectBytes: uint64(s.opt.Limits.Bytes), Statfs: s.opt.Statfs, Logger: s.log,
+		Reserve: func() uint64 { return s.index.Usage().Reserve() },
+	})
 }
 
 // prepare makes the directory ready for the index, and returns where its files are: empty is in memory.
@@ -199,7 +225,7 @@ func (s *Store) prepare() (path string, err error) {
 		return "", unusable(s.dir.path, err)
 	}
 	// As much as the index had in memory, it is told again.
-	if err := roomToOpen(path, index.LogBytes(path), s.opt.Statfs); err != nil {
+	if err := diskguard.RoomToOpen(path, index.LogBytes(path), s.opt.Statfs); err != nil {
 		return "", err
 	}
 	if err := s.noteLoss(); err != nil {
@@ -266,6 +292,7 @@ func (s *Store) settle(path string) error {
 
 func (s *Store) start() {
 	// Begun before any write: see buildTrees.
+	s.cache.BeginFill()
 	forTrees := s.index.Snapshot()
 	s.wg.Go(func() { s.buildTrees(forTrees) })
 	for i := range s.opt.Shards {
@@ -393,7 +420,7 @@ func (s *Store) recoverRead(err *error) {
 			*err = fmt.Errorf("%w: the index panicked: %v", ErrRead, r)
 			return
 		}
-		*err = corrupt("the index panicked while reading: %v", r)
+		*err = record.Corrupt("the index panicked while reading: %v", r)
 	}
 }
 

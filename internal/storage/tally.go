@@ -4,6 +4,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/storage/cache"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 )
 
 // tally is what a record counts for in the sums and counters in memory.
@@ -26,34 +28,35 @@ func headlessTally(key []byte) tally {
 
 // hintTally is what the value of a hint counts for.
 func hintTally(key, value []byte) tally {
-	h, _, err := decodeHeader(key, value)
+	h, _, err := record.Decode(key, value)
 	if err != nil {
 		return tally{found: true, corrupt: true, bytes: int64(len(key) + len(value))}
 	}
-	return tally{found: true, bytes: hintBytes(key, h.size), since: hintSince(h.own)}
+	return tally{found: true, bytes: hintBytes(key, h.Size), since: hintSince(h.Own)}
 }
 
 // recordTally is what the value of a record counts for.
 func recordTally(key, value []byte) tally {
-	h, _, err := decodeHeader(key, value)
+	h, _, err := record.Decode(key, value)
 	if err != nil {
 		return corruptTally
 	}
-	return h.tally()
+	return headerTally(h)
 }
 
-func (h header) tally() tally {
-	if h.incomplete { // neither as a whole record, nor as none: it may hold an acknowledged write
-		once := sumOf(h.digest)
+// headerTally is what a readable record counts for.
+func headerTally(h record.Header) tally {
+	if h.Incomplete { // neither as a whole record, nor as none: it may hold an acknowledged write
+		once := sumOf(h.Digest)
 		return tally{found: true, sum: once.add(once).add(sum{lo: 1})}
 	}
-	return tally{found: true, sum: sumOf(h.digest)}
+	return tally{found: true, sum: sumOf(h.Digest)}
 }
 
-// unreadable is what a record counts for whose value cannot be read: twice its digest. So its leaf equals neither that of a peer which has the
+// unreadableTally is what a record counts for whose value cannot be read: twice its digest. So its leaf equals neither that of a peer which has the
 // record nor that of one which lacks it, and exchanges look at the key.
-func (h header) unreadable() tally {
-	once := h.tally().sum
+func unreadableTally(h record.Header) tally {
+	once := headerTally(h).sum
 	return tally{found: true, corrupt: true, sum: once.add(once)}
 }
 
@@ -63,18 +66,18 @@ func (e *entry) tally() tally {
 		return tally{}
 	}
 	if e.hint {
-		return tally{found: true, bytes: hintBytes(e.key, e.header.size), since: e.since}
+		return tally{found: true, bytes: hintBytes(e.key, e.header.Size), since: e.since}
 	}
-	return header{incomplete: e.incomplete, digest: e.digest}.tally()
+	return headerTally(record.Header{Incomplete: e.incomplete, Digest: e.digest})
 }
 
 // remember tells the records in memory what became of an entry.
 func (s *Store) remember(e *entry, committed bool) {
-	if !committed || e.value == nil || e.header.incomplete {
-		s.recent.forget(e.key) // what is there is not known, or not whole
+	if !committed || e.value == nil || e.header.Incomplete {
+		s.cache.Forget(e.key) // what is there is not known, or not whole
 		return
 	}
-	s.recent.tell(e.key, e.header, e.value[recordHeader:], &e.rec.Object, e.cold)
+	s.cache.Put(e.key, cache.Record{Header: e.header, Payload: e.value[record.HeaderSize:], Object: &e.rec.Object}, e.cold)
 }
 
 // follow counts what the journal has of an entry, and had, after a commit. If that failed, the index may still refer to what it had.
@@ -82,8 +85,8 @@ func (s *Store) follow(e *entry, err error) {
 	if isNotWritten(err) {
 		return
 	}
-	s.journal.count(e.old.at, -e.old.header.size)
-	s.journal.count(e.at, e.header.size)
+	s.journal.count(e.old.at, -e.old.header.Size)
+	s.journal.count(e.at, e.header.Size)
 	if err == nil {
 		s.journal.replaced(e.old.at)
 	}

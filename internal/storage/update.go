@@ -6,6 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 )
 
 // update is a change of the index, and the frame of the journal that tells it. It is to be discarded.
@@ -31,7 +32,7 @@ func (m memory) again() memory {
 // journaledRecord is a record whose payload stays in the journal. It gets its value when its place is known.
 type journaledRecord struct {
 	e                   *entry
-	h                   header
+	h                   record.Header
 	value, payload, end int // in the frame
 }
 
@@ -58,17 +59,17 @@ func (u *update) note(kind byte, key, value []byte, payload int) {
 }
 
 // setRecord sets what an entry holds, with a payload that may stay in the journal.
-func (u *update) setRecord(e *entry, h header, payload []byte) error {
+func (u *update) setRecord(e *entry, h record.Header, payload []byte) error {
 	e.header = h
 	if len(payload) < journalLeast {
-		e.value = h.encode(e.key, payload)
+		e.value = h.Encode(e.key, payload)
 		return u.Set(e.key, e.value)
 	}
-	e.header.journaled = true
-	u.note(changeSet, e.key, zeros[:recordHeader+referenceSize], len(payload))
+	e.header.Journaled = true
+	u.note(changeSet, e.key, zeros[:record.HeaderSize+record.ReferenceSize], len(payload))
 	at := len(u.frame)
 	u.frame = append(u.frame, payload...)
-	u.records = append(u.records, journaledRecord{e, e.header, at - recordHeader - referenceSize, at, len(u.frame)})
+	u.records = append(u.records, journaledRecord{e, e.header, at - record.HeaderSize - record.ReferenceSize, at, len(u.frame)})
 	return nil
 }
 
@@ -79,9 +80,9 @@ func (u *update) seal(at position, salt uint64) error {
 	}
 	for _, r := range u.records {
 		payload := u.frame[r.payload:r.end]
-		r.e.at = location{at.segment, uint32(at.offset) + uint32(r.payload)}
-		ref := reference{r.e.at, xxhash.Sum64(payload)}.encode()
-		r.e.value = r.h.appendTo(u.frame[:r.value], r.e.key, ref[:])[r.value:]
+		r.e.at = record.Location{Segment: at.segment, Offset: uint32(at.offset) + uint32(r.payload)}
+		ref := record.Reference{Location: r.e.at, Sum: xxhash.Sum64(payload)}.Encode()
+		r.e.value = r.h.Append(u.frame[:r.value], r.e.key, ref[:])[r.value:]
 		if err := u.Txn.Set(r.e.key, r.e.value); err != nil {
 			return err
 		}
@@ -105,37 +106,14 @@ func frameSum(salt uint64, frame []byte) uint64 {
 // journalLeast is the smallest payload that stays in the journal. A smaller one costs the index less than a second read.
 const journalLeast = 256
 
-// reference is the index's in place of a payload.
-type reference struct {
-	location
-	sum uint64 // xxhash64 of the payload
-}
-
-const referenceSize = 4 + 4 + 8
-
-func (r reference) encode() (b [referenceSize]byte) {
-	binary.BigEndian.PutUint32(b[:], r.segment)
-	binary.BigEndian.PutUint32(b[4:], r.offset)
-	binary.BigEndian.PutUint64(b[8:], r.sum)
-	return b
-}
-
-func decodeReference(b []byte) (reference, error) {
-	if len(b) != referenceSize {
-		return reference{}, corrupt("reference to the journal of %d bytes, want %d", len(b), referenceSize)
-	}
-	be := binary.BigEndian
-	return reference{location{be.Uint32(b), be.Uint32(b[4:])}, be.Uint64(b[8:])}, nil
-}
-
 // payload reads what a reference says, size bytes, by read or readNow.
-func (j *journal) payload(r reference, size int, read func(*journal, location, []byte) error) ([]byte, error) {
+func (j *journal) payload(r record.Reference, size int, read func(*journal, record.Location, []byte) error) ([]byte, error) {
 	b := make([]byte, size)
-	if err := read(j, r.location, b); err != nil {
+	if err := read(j, r.Location, b); err != nil {
 		return nil, err
 	}
-	if xxhash.Sum64(b) != r.sum {
-		return nil, corrupt("the checksum of its value does not match")
+	if xxhash.Sum64(b) != r.Sum {
+		return nil, record.Corrupt("the checksum of its value does not match")
 	}
 	return b, nil
 }

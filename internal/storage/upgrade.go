@@ -12,6 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 )
 
 // Data directories of format 1 have no journal: the index had all values, and its own logs were what a crash left. Objects above
@@ -26,7 +27,6 @@ const (
 	spaceChunk  = 'c'
 	spacePiece  = 'i'
 	chunkSuffix = 8 + 4
-	flagChunked = 2
 )
 
 // upgradeLogs has the index put what its logs have into tables, where there is no journal yet that has it, too. With format 1 there can be
@@ -77,17 +77,15 @@ func (s *Store) upgradeRecord(txn index.Txn, object []byte) error {
 	if key[0] = spaceObject; object[0] == spacePiece {
 		key[0] = spaceHint
 	}
-	record, found, err := txn.Get(key)
+	stored, found, err := txn.Get(key)
 	if err != nil || !found {
 		return err // where it is not found, a crash left the pieces
 	}
-	const reference = 8 + 4 + 8
-	b := record.Value
-	if len(b) != recordHeader+reference || b[5]&flagChunked == 0 || binary.BigEndian.Uint64(b[recordSum:]) != recordChecksum(key, b) {
+	h, ref, chunked := record.DecodeChunked(key, stored.Value)
+	if !chunked {
 		return nil
 	}
-	ref := b[recordHeader:]
-	payload := make([]byte, 0, parseHeader(b).size)
+	payload := make([]byte, 0, h.Size)
 	for i := range binary.BigEndian.Uint32(ref[8:]) {
 		piece := binary.BigEndian.AppendUint32(append(bytes.Clone(object), ref[:8]...), i)
 		part, found, err := txn.Get(piece)
@@ -100,10 +98,10 @@ func (s *Store) upgradeRecord(txn index.Txn, object []byte) error {
 		return nil
 	}
 	e := &entry{key: key, hint: key[0] == spaceHint}
-	if e.rec.Object, err = decodeObject(payload); err != nil {
+	if e.rec.Object, err = record.DecodeObject(payload); err != nil {
 		return nil
 	}
-	return s.update(func(u *update) error { return u.setRecord(e, parseHeader(b), payload) })
+	return s.update(func(u *update) error { return u.setRecord(e, h, payload) })
 }
 
 // upgrade brings what a directory of an earlier format has into the present one. An earlier start may have been killed meanwhile.

@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -34,17 +35,17 @@ type op struct {
 
 	hint   bool // it is about the hint for target, not about the record
 	target ring.NodeID
-	move   bool     // the record is to be written again, if it is at a place
-	at     location // of the journal
-	remove bool     // a deletion of what has the digest
+	move   bool            // the record is to be written again, if it is at a place
+	at     record.Location // of the journal
+	remove bool            // a deletion of what has the digest
 	digest vclock.Digest
 
 	write   *vclock.Write // a mint
 	applied func(vclock.Minted, uint64)
 	object  vclock.Object // a merge
 	opt     replica.MergeOptions
-	level   int32 // of the guard, from which on it is refused
-	held    int64 // bytes that the guard counts for it
+	level   diskguard.Level // from which it is refused
+	held    int64           // bytes that the guard counts for it
 
 	state  atomic.Int32  // who has it
 	done   chan struct{} // gets one when it is answered
@@ -121,9 +122,9 @@ func (s *Store) MintAsync(
 
 func (o *op) asMint(ctx context.Context, k replica.Key, w *vclock.Write, applied func(vclock.Minted, uint64)) {
 	o.ctx, o.k, o.write, o.applied = ctx, k, w, applied
-	o.size, o.level = int64(len(w.Value))+opOverhead, levelNoClient
+	o.size, o.level = int64(len(w.Value))+opOverhead, diskguard.NoClient
 	if w.Deleted {
-		o.level = levelNothing
+		o.level = diskguard.Nothing
 	}
 }
 
@@ -147,9 +148,9 @@ func (s *Store) MergeAsync(k replica.Key, o vclock.Object, m replica.MergeOption
 func (s *Store) newMerge(k replica.Key, o vclock.Object, m replica.MergeOptions) *op {
 	p := s.newOp()
 	p.k, p.object, p.opt = k, o, m
-	p.size, p.level = int64(weigh(o))+opOverhead, levelNoReplica
-	if lifeOf(o.Siblings).Deleted {
-		p.level = levelNothing
+	p.size, p.level = int64(weigh(o))+opOverhead, diskguard.NoReplica
+	if record.LifeOf(o.Siblings).Deleted {
+		p.level = diskguard.Nothing
 	}
 	return p
 }
@@ -198,7 +199,7 @@ func (s *Store) queue(o *op) error {
 		return err
 	}
 	o.k = s.at(o.k)
-	if o.size > maxObject {
+	if o.size > record.MaxObject {
 		return fmt.Errorf("%w: %d bytes", ErrTooLarge, o.size)
 	}
 	if err := o.over(); err != nil {
@@ -207,17 +208,17 @@ func (s *Store) queue(o *op) error {
 	if err := s.Healthy(); err != nil {
 		return err
 	}
-	if err := s.guard.admit(o.level, o.size); err != nil {
+	if err := s.guard.Admit(o.level, o.size); err != nil {
 		return err
 	}
 	o.held = o.size
-	object := encodeKey(o.k)
+	object := record.EncodeKey(o.k)
 	o.key = object
 	if o.hint {
 		o.key = hintKey(o.target, object)
 	}
 	if err := s.enqueue(o, s.shardOf(object)); err != nil {
-		s.guard.release(o.held)
+		s.guard.Release(o.held)
 		return err
 	}
 	return nil

@@ -12,11 +12,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -461,7 +461,7 @@ func TestMetrics(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	edit(t, s, encodeKey(k), func(b []byte) []byte { return b[:1] })
+	edit(t, s, record.EncodeKey(k), func(b []byte) []byte { return b[:1] })
 	if _, err := s.Get(k); !errors.Is(err, ErrCorrupt) {
 		t.Fatal(err)
 	}

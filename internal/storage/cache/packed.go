@@ -1,4 +1,4 @@
-package storage
+package cache
 
 import (
 	"encoding/binary"
@@ -7,10 +7,11 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// In memory a record is packed: a third of what the index has of it, and what a write has to know beside that.
+// A packed record takes a third of the bytes that the index stores, and adds the outline:
 //
 //	flags, size of the encoded object
 //	if some sibling expires: when the last live one does, and the one that wins under last-write-wins
@@ -19,10 +20,10 @@ import (
 //	the encoded object, or the reference to it, as the index has it
 //	behind a reference, perhaps the outline
 //
-// The outline of an object is what of it a write must know that keeps no sibling, as most do: the context, the retired ids, and
-// of each sibling the dot, the stamp, whether it is a tombstone, its expiry, and the id if it is a client's. For those writes the values are not read.
+// The outline is an object without its values: the context, the retired ids, and each sibling's dot, stamp, tombstone flag, expiry
+// and client id. Most writes replace all siblings, and need only the outline.
 //
-// Of an actor, the node is a number in the list of names; numbers are varints.
+// The node of an actor is an index into the numbering. Numbers are varints.
 const (
 	packedDeleted = 1 << iota
 	packedWinnerDeleted
@@ -33,62 +34,86 @@ const (
 	packedOutlined
 )
 
-// recalled is what is known of a record from memory alone.
-type recalled struct {
-	header  header
-	payload []byte // as the index has it
+// Entry is a cached record. Its slices alias the buffer that was passed to Get or Find.
+type Entry struct {
+	Header  record.Header
+	Payload []byte // as the index stores it
 	outline []byte // packed; empty if it is not known
 }
 
-// pack appends a record to buf. The outline is that of o; nil: it is not known, or not needed.
-func (n *numbering) pack(buf []byte, h header, payload []byte, o *vclock.Object) []byte {
+// Location returns where the value is in the journal, or zero if the value is in the payload.
+func (e Entry) Location() record.Location {
+	if !e.Header.Journaled {
+		return record.Location{}
+	}
+	ref, _ := record.DecodeReference(e.Payload) // checked before it was cached
+	return ref.Location
+}
+
+// Outline returns the object of an entry without its values, if the cache has that.
+func (c *Cache) Outline(e Entry) (o vclock.Object, ok bool) {
+	if len(e.outline) == 0 {
+		return vclock.Object{}, false
+	}
+	return c.names.object(e.outline, e.Header.Own), true
+}
+
+// KeepsAny reports whether next has a sibling of cur. If cur is an outline, next then lacks a value, and the caller must read the object.
+func KeepsAny(next, cur vclock.Object) bool {
+	return slices.ContainsFunc(next.Siblings, func(n vclock.Sibling) bool {
+		return slices.ContainsFunc(cur.Siblings, func(c vclock.Sibling) bool { return c.Dot == n.Dot })
+	})
+}
+
+// pack appends a record to buf. If o is nil, it appends no outline.
+func (n *numbering) pack(buf []byte, h record.Header, payload []byte, o *vclock.Object) []byte {
 	flags := len(buf)
-	buf = binary.AppendUvarint(append(buf, 0), uint64(h.size))
+	buf = binary.AppendUvarint(append(buf, 0), uint64(h.Size))
 	set := func(flag byte, is bool) bool {
 		if is {
 			buf[flags] |= flag
 		}
 		return is
 	}
-	set(packedDeleted, h.life.Deleted)
-	set(packedWinnerDeleted, h.winner.Deleted)
-	set(packedWorn, h.worn)
-	if set(packedExpires, h.life.Expiry != 0 || h.winner.Expiry != 0) {
-		buf = binary.AppendVarint(binary.AppendVarint(buf, h.life.Expiry), h.winner.Expiry)
+	set(packedDeleted, h.Life.Deleted)
+	set(packedWinnerDeleted, h.Winner.Deleted)
+	set(packedWorn, h.Worn)
+	if set(packedExpires, h.Life.Expiry != 0 || h.Winner.Expiry != 0) {
+		buf = binary.AppendVarint(binary.AppendVarint(buf, h.Life.Expiry), h.Winner.Expiry)
 	}
-	if set(packedOwn, h.own != vclock.Own{}) {
-		buf = n.packDot(buf, vclock.Dot{Actor: h.own.Actor, Counter: h.own.Counter}, vclock.Own{})
-		buf = binary.AppendUvarint(buf, n.number(incarnationName(h.own.Incarnation)))
+	if set(packedOwn, h.Own != vclock.Own{}) {
+		buf = n.packDot(buf, vclock.Dot{Actor: h.Own.Actor, Counter: h.Own.Counter}, vclock.Own{})
+		buf = binary.AppendUvarint(buf, n.number(incarnationName(h.Own.Incarnation)))
 	}
-	buf = append(append(buf, h.digest[:]...), payload...)
-	if set(packedJournaled, h.journaled) && set(packedOutlined, o != nil) {
-		buf = n.packOutline(buf, *o, h.own)
+	buf = append(append(buf, h.Digest[:]...), payload...)
+	if set(packedJournaled, h.Journaled) && set(packedOutlined, o != nil) {
+		buf = n.packOutline(buf, *o, h.Own)
 	}
 	return buf
 }
 
-// unpack is the opposite of pack. What it returns are parts of b.
-func (n *numbering) unpack(b []byte) (r recalled) {
+// unpack is the inverse of pack. The result aliases b.
+func (n *numbering) unpack(b []byte) (r Entry) {
 	u := unpacker{names: *n.known.Load(), rest: b[1:]}
-	flags, h := b[0], &r.header
-	h.size = int(u.uint())
-	h.life.Deleted, h.winner.Deleted = flags&packedDeleted != 0, flags&packedWinnerDeleted != 0
-	h.worn, h.journaled = flags&packedWorn != 0, flags&packedJournaled != 0
+	flags, h := b[0], &r.Header
+	h.Size = int(u.uint())
+	h.Life.Deleted, h.Winner.Deleted = flags&packedDeleted != 0, flags&packedWinnerDeleted != 0
+	h.Worn, h.Journaled = flags&packedWorn != 0, flags&packedJournaled != 0
 	if flags&packedExpires != 0 {
-		h.life.Expiry, h.winner.Expiry = u.int(), u.int()
+		h.Life.Expiry, h.Winner.Expiry = u.int(), u.int()
 	}
 	if flags&packedOwn != 0 {
 		d := u.dot(vclock.Own{})
-		h.own.Actor, h.own.Counter = d.Actor, d.Counter
+		h.Own.Actor, h.Own.Counter = d.Actor, d.Counter
 		name := u.names[u.uint()]
-		h.own.Incarnation = binary.BigEndian.Uint64(name[:])
+		h.Own.Incarnation = binary.BigEndian.Uint64(name[:])
 	}
-	copy(h.digest[:], u.take(len(h.digest)))
-	if !h.journaled {
-		r.payload = u.rest
+	copy(h.Digest[:], u.take(len(h.Digest)))
+	if !h.Journaled {
+		r.Payload = u.rest
 		return r
 	}
-	r.payload = u.take(referenceSize)
+	r.Payload = u.take(record.ReferenceSize)
 	r.outline = u.rest
 	return r
 }
@@ -124,13 +149,13 @@ func (n *numbering) packOutline(buf []byte, o vclock.Object, own vclock.Own) []b
 	return buf
 }
 
-// outlined are the parts of most outlines, in one piece of memory: a sibling, and a dot for each of three coordinators.
+// outlined holds a typical outline in one allocation: a sibling, and a dot for each of three coordinators.
 type outlined struct {
 	context  [3]vclock.Dot
 	siblings [1]vclock.Sibling
 }
 
-// object returns what an outline has of an object.
+// object unpacks an outline.
 func (n *numbering) object(outline []byte, own vclock.Own) (o vclock.Object) {
 	u, usual := unpacker{names: *n.known.Load(), rest: outline}, new(outlined)
 	count := int(u.uint())
@@ -141,7 +166,7 @@ func (n *numbering) object(outline []byte, own vclock.Own) (o vclock.Object) {
 	for range count {
 		o.Context = append(o.Context, u.dot(own))
 	}
-	o.Context = slices.Clip(o.Context) // who appends gets memory of his own
+	o.Context = slices.Clip(o.Context) // an append must not write into usual
 	o.Siblings = usual.siblings[:0]
 	for range u.uint() {
 		at := u.uint()
@@ -161,7 +186,7 @@ func (n *numbering) object(outline []byte, own vclock.Own) (o vclock.Object) {
 	return o
 }
 
-// packDot appends a dot. That of the own actor is only said to be that.
+// packDot appends a dot. The record's own dot takes one zero byte.
 func (n *numbering) packDot(buf []byte, d vclock.Dot, own vclock.Own) []byte {
 	if own.Counter != 0 && d.Counter == own.Counter && d.Actor == own.Actor {
 		return append(buf, 0)
@@ -222,9 +247,9 @@ func incarnationName(incarnation uint64) (n name) {
 
 // numbering numbers the names that records have in common: a cluster has few nodes, and a node few starts. Safe for concurrent use.
 type numbering struct {
-	known   atomic.Pointer[[]name]          // never changed but behind its end
+	known   atomic.Pointer[[]name]          // append only
 	numbers atomic.Pointer[map[name]uint64] // never changed, only replaced
-	mu      sync.Mutex                      // held by who adds one
+	mu      sync.Mutex                      // held while a name is added
 }
 
 func newNumbering() *numbering {
@@ -251,7 +276,7 @@ func (n *numbering) number(of name) uint64 {
 	}
 	numbers[of] = i
 	known = append(known, of)
-	n.known.Store(&known) // first: nobody has a number that is not there
+	n.known.Store(&known) // stored first, so that every published number has its name
 	n.numbers.Store(&numbers)
 	return i
 }

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -26,6 +26,16 @@ func newSpace(free, total uint64) *space {
 }
 
 func (d *space) statfs(string) (uint64, uint64, error) { return d.free.Load(), d.total.Load(), nil }
+
+// openFillable opens a store whose disk has no free space after fill.
+func openFillable(t *testing.T) (s *Store, fill func()) {
+	d := newSpace(10<<30, 10<<30)
+	s, _ = openTest(t, t.TempDir(), Options{Shards: 1, Statfs: d.statfs})
+	return s, func() {
+		d.free.Store(0)
+		s.guard.Measure()
+	}
+}
 
 // Many writes that arrive at once each find room, but together they must not take more than there is.
 func TestGuardCountsWritesUnderWay(t *testing.T) {
@@ -58,15 +68,15 @@ func TestGuardCountsWritesUnderWay(t *testing.T) {
 			<-begun // the mark that the others pass is asked once more of what is not yet in a commit
 		}
 	}
-	for range 64 - room/(writeCopies<<20) { // the rest waits for the commit
+	for range 64 - room/(diskguard.WriteCopies<<20) { // the rest waits for the commit
 		<-refused
 	}
 	close(release)
 	wg.Wait()
-	if n := stored.Load(); n == 0 || n*writeCopies<<20 > room {
-		t.Errorf("%d MiB were taken at once with room for %d MiB in %d copies", n, room>>20, writeCopies)
+	if n := stored.Load(); n == 0 || n*diskguard.WriteCopies<<20 > room {
+		t.Errorf("%d MiB were taken at once with room for %d MiB in %d copies", n, room>>20, diskguard.WriteCopies)
 	}
-	if left := s.guard.inFlight.Load(); left != 0 {
+	if left := s.guard.InFlight(); left != 0 {
 		t.Errorf("%d bytes are still counted", left)
 	}
 }
@@ -81,7 +91,7 @@ func TestGuardCountsTheWholeObject(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.free.Store(minFree + 4<<20)
-	s.guard.measure()
+	s.guard.Measure()
 	_, _, err := s.Mint(t.Context(), k, vclock.Write{Value: []byte("x")}, nil)
 	if !errors.Is(err, ErrFull) {
 		t.Errorf("4 MiB were rewritten where 4 MiB are left: %v", err)
@@ -89,7 +99,7 @@ func TestGuardCountsTheWholeObject(t *testing.T) {
 	if _, _, err := s.Mint(t.Context(), replica.Key{Partition: 1, Bucket: "b", Key: "small"}, vclock.Write{Value: []byte("x")}, nil); !errors.Is(err, ErrFull) {
 		t.Errorf("the mark that was passed does not hold: %v", err)
 	}
-	if left := s.guard.inFlight.Load(); left != 0 {
+	if left := s.guard.InFlight(); left != 0 {
 		t.Errorf("%d bytes are still counted", left)
 	}
 }
@@ -133,17 +143,8 @@ func TestGuardForgetsAnsweredWrites(t *testing.T) {
 	if err := s.exclusive(t.Context(), func() error { return nil }); err != nil { // the queue is worked off
 		t.Fatal(err)
 	}
-	if left := s.guard.inFlight.Load(); left != 0 {
+	if left := s.guard.InFlight(); left != 0 {
 		t.Errorf("%d bytes are still counted", left)
-	}
-}
-
-func TestMarksOfFreeSpace(t *testing.T) {
-	g := &guard{floor: 400}
-	g.minFree.Store(1000)
-	g.reserve.Store(300)
-	if a, b, c := g.mark(levelNoClient), g.mark(levelNoReplica), g.mark(levelNothing); a != 1000 || b != 500 || c != 400 {
-		t.Errorf("marks %d, %d, %d", a, b, c)
 	}
 }
 

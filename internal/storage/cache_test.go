@@ -14,7 +14,8 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/cache"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -71,20 +72,15 @@ func TestTheCacheShowsWhatTheDiskShows(t *testing.T) {
 			}
 		}
 	}
-	if s.recent.size() == 0 {
+	if s.cache.Bytes() == 0 {
 		t.Error("nothing was kept")
 	}
 }
 
 // fillAnew begins what Open does: the snapshot is older than any write from now on.
 func fillAnew(s *Store) index.Txn {
-	s.recent.clear()
-	for i := range s.recent.stripes {
-		st := &s.recent.stripes[i]
-		st.mu.Lock()
-		st.touched = make(map[uint32]struct{})
-		st.mu.Unlock()
-	}
+	s.cache.Clear()
+	s.cache.BeginFill()
 	return s.index.Snapshot()
 }
 
@@ -141,7 +137,7 @@ func TestTheCacheIsFilledWithWhatTheDiskShows(t *testing.T) {
 		writeAtOnce(t, s, false, writes)
 		failing.Store(false)
 		filling.Wait()
-		s.recent.filled()
+		s.cache.EndFill()
 		for p := range 5 {
 			for i := range 60 {
 				sawSame(t, s, replica.Key{Partition: p, Bucket: "b", Key: fmt.Sprint("key", i)})
@@ -176,7 +172,7 @@ func TestTheCacheIsFilledAtTheStart(t *testing.T) {
 	o.CacheBytes = 64 << 10
 	s, _ = openTest(t, path, o)
 	<-s.forest.built
-	if n := s.recent.size(); n > o.CacheBytes || n < o.CacheBytes/2 {
+	if n := s.cache.Bytes(); n > o.CacheBytes || n < o.CacheBytes/2 {
 		t.Errorf("%d bytes are kept, of %d", n, o.CacheBytes)
 	}
 }
@@ -198,17 +194,17 @@ func TestTheCacheIsBounded(t *testing.T) {
 	key := func(i int) replica.Key { return replica.Key{Partition: 0, Bucket: "b", Key: fmt.Sprint(i)} }
 	for i := range 1000 {
 		put(t, s, key(i), value)
-		if n := s.recent.size(); n > limit {
+		if n := s.cache.Bytes(); n > limit {
 			t.Fatalf("%d bytes after %d writes", n, i)
 		}
 	}
-	if n := s.recent.size(); n < limit/2 {
+	if n := s.cache.Bytes(); n < limit/2 {
 		t.Errorf("only %d bytes of %d are used", n, limit)
 	}
-	if _, _, found := s.recent.get(encodeKey(key(999)), nil); !found {
+	if _, _, found := s.cache.Get(record.EncodeKey(key(999)), nil); !found {
 		t.Error("what was written last is not kept")
 	}
-	if _, _, found := s.recent.get(encodeKey(key(0)), nil); found {
+	if _, _, found := s.cache.Get(record.EncodeKey(key(0)), nil); found {
 		t.Error("what was written first is kept")
 	}
 	// What nobody has asked for takes nobody's place, but is not missed in a record that is kept.
@@ -221,13 +217,13 @@ func TestTheCacheIsBounded(t *testing.T) {
 	if len(st.Record.Siblings) != 2 {
 		t.Errorf("%d siblings of a record that was kept and merged into", len(st.Record.Siblings))
 	}
-	if _, _, found := s.recent.get(encodeKey(key(0)), nil); found {
+	if _, _, found := s.cache.Get(record.EncodeKey(key(0)), nil); found {
 		t.Error("a cold record was kept")
 	}
 	off := openMemory(t, Options{Durability: OS, CacheBytes: -1})
 	put(t, off, key(1), value)
 	get(t, off, key(1))
-	if n := off.recent.size(); n != 0 {
+	if n := off.cache.Bytes(); n != 0 {
 		t.Errorf("%d bytes in a cache that is off", n)
 	}
 }
@@ -235,8 +231,10 @@ func TestTheCacheIsBounded(t *testing.T) {
 // onDisk returns what badger has of a key.
 func onDisk(t *testing.T, s *Store, k replica.Key) (l loaded) {
 	t.Helper()
-	edit(t, s, encodeKey(k), func(v []byte) []byte { l.value = bytes.Clone(v); return v })
-	l.header = parseHeader(l.value)
+	edit(t, s, record.EncodeKey(k), func(v []byte) []byte { l.value = bytes.Clone(v); return v })
+	var err error
+	l.header, _, err = record.Decode(record.EncodeKey(k), l.value)
+	must(t, err)
 	return l
 }
 
@@ -248,8 +246,8 @@ func TestDamageUnderTheCacheIsHealed(t *testing.T) {
 	object := get(t, s, k).Record.Object.Clone()
 	before, _ := s.Root(1)
 	was := onDisk(t, s, k)
-	edit(t, s, encodeKey(k), func([]byte) []byte { return []byte("damaged") })
-	s.recent.tell(encodeKey(k), was.header, was.value[recordHeader:], nil, false) // as if the damage had been done by the disk
+	edit(t, s, record.EncodeKey(k), func([]byte) []byte { return []byte("damaged") })
+	s.cache.Put(record.EncodeKey(k), cache.Record{Header: was.header, Payload: was.value[record.HeaderSize:]}, false) // as if the damage had been done by the disk
 	if _, err := s.Recount(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
@@ -272,20 +270,20 @@ func TestDamageUnderTheCacheIsHealed(t *testing.T) {
 func TestAReadThatWasOvertakenKeepsNothing(t *testing.T) {
 	s := openMemory(t, Options{Durability: OS})
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
-	key := encodeKey(k)
+	key := record.EncodeKey(k)
 	put(t, s, k, "old")
 	old := onDisk(t, s, k)
-	s.recent.forget(key)
-	_, moment, _ := s.recent.get(key, nil)
+	s.cache.Forget(key)
+	_, moment, _ := s.cache.Get(key, nil)
 	put(t, s, k, "new")
-	s.recent.forget(key)
-	s.recent.keep(key, old, moment)
+	s.cache.Forget(key)
+	s.cache.Keep(key, old.cached(), moment)
 	sawSame(t, s, k)
-	_, moment, _ = s.recent.get(key, nil)
+	_, moment, _ = s.cache.Get(key, nil)
 	get(t, s, k)
-	s.recent.keep(key, old, moment-1)
+	s.cache.Keep(key, old.cached(), moment-1)
 	sawSame(t, s, k)
-	if _, _, found := s.recent.get(key, nil); !found {
+	if _, _, found := s.cache.Get(key, nil); !found {
 		t.Error("a read that nothing overtook keeps nothing")
 	}
 }

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package storage
+package diskguard
 
 import "syscall"
 

@@ -1,13 +1,13 @@
-package storage
+package cache
 
 import (
 	"reflect"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-
 	"pgregory.net/rapid"
 
+	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -62,26 +62,26 @@ func TestPackedRecordsAreWhatTheyWere(t *testing.T) {
 		case own == 2:
 			r.Own = vclock.Own{Actor: drawActor(t), Counter: 7, Incarnation: 8}
 		}
-		h := newHeader(r, vclock.Digest{rapid.Byte().Draw(t, "digest"), 15: 1}, false)
-		h.worn = rapid.Bool().Draw(t, "worn")
-		h.winner.Expiry = rapid.Int64().Draw(t, "expiry")
+		h := record.NewHeader(r, vclock.Digest{rapid.Byte().Draw(t, "digest"), 15: 1}, false)
+		h.Worn = rapid.Bool().Draw(t, "worn")
+		h.Winner.Expiry = rapid.Int64().Draw(t, "expiry")
 		payload := []byte("small")
-		if h.journaled = rapid.Bool().Draw(t, "in the journal"); h.journaled {
-			ref := reference{location{1, 2}, 3}.encode()
+		if h.Journaled = rapid.Bool().Draw(t, "in the journal"); h.Journaled {
+			ref := record.Reference{Location: record.Location{Segment: 1, Offset: 2}, Sum: 3}.Encode()
 			payload = ref[:]
 		}
-		h.size = len(payload)
+		h.Size = len(payload)
 		got := n.unpack(n.pack([]byte("before")[:0], h, payload, &o))
-		if got.header != h || string(got.payload) != string(payload) {
+		if got.Header != h || string(got.Payload) != string(payload) {
 			t.Fatalf("%+v, want %+v with %q", got, h, payload)
 		}
-		if (len(got.outline) > 0) != h.journaled {
+		if (len(got.outline) > 0) != h.Journaled {
 			t.Fatalf("an outline of %d bytes", len(got.outline))
 		}
-		if !h.journaled {
+		if !h.Journaled {
 			return
 		}
-		got2 := n.object(got.outline, h.own)
+		got2 := n.object(got.outline, h.Own)
 		if len(got2.Context) == 0 {
 			got2.Context = nil
 		}
@@ -91,7 +91,7 @@ func TestPackedRecordsAreWhatTheyWere(t *testing.T) {
 		if !reflect.DeepEqual(got2, want) {
 			t.Fatalf("outline\n%+v, want\n%+v", got2, want)
 		}
-		if bare := n.unpack(n.pack(nil, h, payload, nil)); bare.header != h || len(bare.outline) != 0 {
+		if bare := n.unpack(n.pack(nil, h, payload, nil)); bare.Header != h || len(bare.outline) != 0 {
 			t.Fatalf("without an outline: %+v, want %+v", bare, h)
 		}
 	})
@@ -104,12 +104,12 @@ func TestHowMuchMemoryARecordTakes(t *testing.T) {
 		Context:  vclock.VersionVector{{Actor: actors[0], Counter: 200}, {Actor: actors[1], Counter: 200}},
 		Siblings: []vclock.Sibling{{Dot: vclock.Dot{Actor: actors[0], Counter: 200}, Value: make([]byte, 1024), Stamp: 1}},
 	}
-	h := newHeader(vclock.Record{Object: o, Own: vclock.Own{Actor: actors[0], Counter: 200, Incarnation: 1}}, vclock.Digest{1}, false)
-	h.size, h.journaled = 1200, true
-	key := encodeKey(replica.Key{Partition: 1, Bucket: "bench", Key: "key-000000000001"})
+	h := record.NewHeader(vclock.Record{Object: o, Own: vclock.Own{Actor: actors[0], Counter: 200, Incarnation: 1}}, vclock.Digest{1}, false)
+	h.Size, h.Journaled = 1200, true
+	key := record.EncodeKey(replica.Key{Partition: 1, Bucket: "bench", Key: "key-000000000001"})
 	a := newArena(1 << 20)
 	_, hash := hashOf(key)
-	a.set(key, newNumbering().pack(nil, h, make([]byte, referenceSize), &o), hash, true)
+	a.set(key, newNumbering().pack(nil, h, make([]byte, record.ReferenceSize), &o), hash, true)
 	if n := a.find(key, hash).units()*arenaUnit + arenaIndex; n > 170 {
 		t.Errorf("%d bytes", n)
 	} else {
@@ -125,7 +125,7 @@ func TestTheOutlineIsEnough(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		o, outline := drawMemory(t)
 		same := func(whole, byOutline vclock.Object, err1, err2 error) {
-			if err2 != nil || keepsAny(byOutline, outline) {
+			if err2 != nil || KeepsAny(byOutline, outline) {
 				return // then the whole object is read
 			}
 			if enough++; err1 != nil || !reflect.DeepEqual(whole, byOutline) {
@@ -140,9 +140,11 @@ func TestTheOutlineIsEnough(t *testing.T) {
 		whole, err1 := m.Mint(vclock.Record{Object: o}, w)
 		byOutline, err2 := m.Mint(vclock.Record{Object: outline}, w)
 		same(whole.Record.Object, byOutline.Record.Object, err1, err2)
-		peer := vclock.Merge(o, peerObject(9, 1, "peer's"))
+		dot := vclock.Dot{Actor: vclock.Actor{Node: [16]byte{9}, Birth: vclock.Birth{Millis: 1, Rand: 9}}, Counter: 1}
+		other := vclock.Object{Context: vclock.VersionVector{dot}, Siblings: []vclock.Sibling{{Dot: dot, Value: []byte("peer's"), Stamp: 1}}}
+		peer := vclock.Merge(o, other)
 		if rapid.Bool().Draw(t, "replaces") {
-			peer.Siblings = peerObject(9, 1, "peer's").Siblings
+			peer.Siblings = other.Siblings
 		}
 		same(vclock.Merge(o, peer), vclock.Merge(outline, peer), nil, nil)
 	})

@@ -9,50 +9,9 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/replica"
-
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 	"github.com/dunlindb/dunlin/vclock"
 )
-
-func TestGuardLevel(t *testing.T) {
-	for _, c := range []struct {
-		free uint64
-		old  int32
-		want int32
-	}{
-		{1000, 0, levelFree}, {999, 0, levelNoClient}, {500, 0, levelNoClient}, {499, 0, levelNoReplica},
-		{250, 0, levelNoReplica}, {249, 0, levelNothing}, {0, 0, levelNothing},
-		{1099, levelNoClient, levelNoClient}, {1100, levelNoClient, levelFree},
-		{549, levelNoReplica, levelNoReplica}, {550, levelNoReplica, levelNoClient}, {1050, levelNoReplica, levelNoClient},
-		{274, levelNothing, levelNothing}, {275, levelNothing, levelNoReplica}, {1100, levelNothing, levelFree},
-	} {
-		g := &guard{}
-		g.minFree.Store(1000)
-		g.free.Store(c.free)
-		if got := g.levelNow(c.old); got != c.want {
-			t.Errorf("%d free after level %d: %d, want %d", c.free, c.old, got, c.want)
-		}
-	}
-}
-
-func TestAutoMinFree(t *testing.T) {
-	for total, want := range map[uint64]uint64{
-		256 << 20: 64 << 20, 1 << 30: 128 << 20, 4 << 30: 512 << 20, 8 << 30: 1 << 30, 20 << 30: 1 << 30, 100 << 30: 5 << 30,
-	} {
-		if got := autoMinFree(total); got != want {
-			t.Errorf("a disk of %d GiB keeps %d MiB free, want %d", total>>30, got>>20, want>>20)
-		}
-	}
-}
-
-func TestDiskSpace(t *testing.T) {
-	free, total, err := DiskSpace(t.TempDir())
-	if err != nil || free == 0 || total < free {
-		t.Errorf("%d of %d, %v", free, total, err)
-	}
-	if _, _, err := DiskSpace("/does/not/exist"); err == nil {
-		t.Error("no error for a path that is not there")
-	}
-}
 
 func TestFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -129,13 +88,13 @@ func TestFullDisk(t *testing.T) {
 		check("room again", 5)
 		// Fast writers are measured by bytes, not only by time.
 		free.Store(0)
-		for range guardBytes>>20 + 1 {
+		for range diskguard.MeasureBytes>>20 + 1 {
 			if _, err := s.Merge(context.Background(), k, bigObject(7, n+1, 1<<20), replica.MergeOptions{}); errors.Is(err, ErrFull) {
 				return
 			}
 			n++
 		}
-		t.Errorf("%d MiB written without measuring the disk", guardBytes>>20+1)
+		t.Errorf("%d MiB written without measuring the disk", diskguard.MeasureBytes>>20+1)
 	})
 }
 

@@ -1,13 +1,13 @@
-package storage
+package cache
 
 import "encoding/binary"
 
 const (
-	// arenaChunk is the most that an arena takes from the heap at once, and looks through at once for room.
+	// arenaChunk bounds the size of a chunk, the unit of allocation and of eviction.
 	arenaChunk = 32 << 10
-	// arenaIndex is what an entry takes in the index, about.
+	// arenaIndex estimates the bytes that an entry takes in the map.
 	arenaIndex = 16
-	// arenaUnit is what places and sizes are counted in.
+	// arenaUnit is the unit of offsets and sizes, in bytes.
 	arenaUnit = 8
 )
 
@@ -15,23 +15,22 @@ const (
 //
 //	0  2  units of the whole
 //	2  2  length of the key
-//	4  2  length of what is kept of it
+//	4  2  length of the data
 //	6  1  state
 const (
 	arenaHeader = 8
 
-	arenaUsed = 1 // since the hand was here last
+	arenaUsed = 1 // read or written since the last sweep of its chunk
 	arenaDead = 2 // nothing refers to it
 )
 
-// arena keeps something of many keys within a limit, and lets go first of what was not used for long: when there is no more
-// room, a hand goes round over the chunks, and throws out what was not used since it was there last (the algorithm CLOCK,
-// after Corbató, A Paging Experiment with the Multics System, 1968). There is no pointer in it, so the collector has nothing to
-// follow however much is kept, and a use writes one byte.
+// arena maps keys to bytes within a memory limit. When it is full, a hand moves over the chunks and evicts the entries that were not
+// used since its last visit (CLOCK: Corbató, A Paging Experiment with the Multics System, 1968). Chunks hold no pointers, and a
+// use writes one byte.
 //
 // Not safe for concurrent use.
 type arena struct {
-	index  map[uint32]uint32 // part of a key's hash: its chunk and where in it, in units. Of two keys with one, one is kept
+	index  map[uint32]uint32 // from a key's hash to its position, in units. Of two keys with the same hash, only one is kept
 	chunks [][]byte
 	hand   int // the chunk that is written
 	size   int // of a chunk
@@ -42,10 +41,10 @@ func newArena(limit int64) arena {
 	return arena{index: make(map[uint32]uint32), size: int(min(limit/8, arenaChunk)) / arenaUnit * arenaUnit, limit: limit}
 }
 
-// bytes is the memory that it takes.
+// bytes returns the memory that the arena uses.
 func (a *arena) bytes() int64 { return int64(len(a.chunks)*a.size + len(a.index)*arenaIndex) }
 
-// arenaEntry is one in its chunk, from its first byte on.
+// arenaEntry is the rest of a chunk from the first byte of an entry.
 type arenaEntry []byte
 
 func (e arenaEntry) units() int { return int(binary.LittleEndian.Uint16(e)) }
@@ -91,7 +90,7 @@ func (a *arena) find(key []byte, hash uint32) arenaEntry {
 	return nil
 }
 
-// get returns what is kept of a key, until the next change, and nil if that is nothing. It counts as a use.
+// get returns the data of a key, or nil, and marks it as used. The slice is valid until the next change.
 func (a *arena) get(key []byte, hash uint32) []byte {
 	e := a.find(key, hash)
 	if e == nil {
@@ -101,7 +100,7 @@ func (a *arena) get(key []byte, hash uint32) []byte {
 	return e.data()
 }
 
-// set keeps data of a key, which is not empty; if others may have to make room for it, or else only if there is some.
+// set stores data, which must not be empty. Without evict, it stores the data only if there is free room.
 func (a *arena) set(key, data []byte, hash uint32, evict bool) (kept bool) {
 	units := (arenaHeader + len(key) + len(data) + arenaUnit - 1) / arenaUnit
 	if where, ok := a.index[hash]; ok {
@@ -121,12 +120,12 @@ func (a *arena) set(key, data []byte, hash uint32, evict bool) (kept bool) {
 	a.chunks[a.hand] = c
 	e := arenaEntry(c[begin:])
 	binary.LittleEndian.PutUint16(e, uint16(units))
-	e.put(key, data, 0) // the hand comes last to it
+	e.put(key, data, 0) // not marked as used: the hand reaches it last
 	a.index[hash] = a.where(a.hand, begin)
 	return true
 }
 
-// remove forgets a key, and reports whether something was kept of it.
+// remove deletes the entry of a key, and reports whether there was one.
 func (a *arena) remove(key []byte, hash uint32) bool {
 	e := a.find(key, hash)
 	if e != nil {
@@ -164,7 +163,7 @@ func (a *arena) room(bytes int, evict bool) bool {
 	}
 }
 
-// sweep moves what was used in a chunk to its front, and throws out the rest.
+// sweep moves the used entries of a chunk to its front and evicts the others.
 func (a *arena) sweep(chunk int) {
 	c, end := a.chunks[chunk], 0
 	for at := 0; at < len(c); {
