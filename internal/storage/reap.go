@@ -274,7 +274,7 @@ func (j *judge) one(st replica.Statement) (bool, error) {
 	if err != nil || hinted {
 		return false, err
 	}
-	l, err := j.s.verify(j.txn, st.Key, key)
+	l, err := j.s.load(j.txn, st.Key, key)
 	switch {
 	case errors.Is(err, ErrCorrupt): // it is there, whatever it is
 		return false, nil
@@ -291,10 +291,7 @@ func (j *judge) one(st replica.Statement) (bool, error) {
 		return false, nil
 	}
 	if !mayPrune(h) {
-		return h.Life.Over(j.now) && j.forgotten(st.Key, key, h), nil
-	}
-	if l, err = j.s.load(j.txn, st.Key, key); err != nil {
-		return false, nil // it is there, whatever it is
+		return h.Life.Over(j.now) && j.forgotten(l), nil
 	}
 	_, ok := pruned(l.record)
 	return ok, nil
@@ -302,12 +299,8 @@ func (j *judge) one(st replica.Statement) (bool, error) {
 
 // forgotten reports whether no request that the record knows can come again. Each primary judges that by its own clock, since
 // the driver's may be ahead.
-func (j *judge) forgotten(k replica.Key, key []byte, h record.Header) bool {
-	if !h.Life.Deleted && h.Size > pruneMost { // too much to read while all writers stand
-		return h.Life.Over(j.now - j.s.opt.Limits.Window.Milliseconds())
-	}
-	l, err := j.s.load(j.txn, k, key)
-	return err == nil && !j.s.remembers(j.s.dated(l.record.Object, j.now, l.version), j.now)
+func (j *judge) forgotten(l loaded) bool {
+	return !j.s.remembers(j.s.dated(l.record.Object, j.now, l.version), j.now)
 }
 
 // hinted reports whether there is a hint about the record, readable or not.

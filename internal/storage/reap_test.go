@@ -261,3 +261,27 @@ func FuzzRemoving(f *testing.F) {
 		}
 	})
 }
+
+// An expired value can be reaped at once, whatever its size. Only an Idempotency-Key keeps it for Limits.Window.
+func TestExpiredValuesOfAnySizeAreConfirmed(t *testing.T) {
+	now := time.UnixMilli(1_800_000_000_000)
+	s := openMemory(t, Options{Partitions: 2, Now: func() time.Time { return now }})
+	for _, size := range []int{10_000, 100_000, 1 << 20} {
+		for _, keyed := range []bool{false, true} {
+			k := replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(size, keyed)}
+			w := vclock.Write{Value: make([]byte, size), Expiry: now.Add(time.Second).UnixMilli(), ID: vclock.WriteID{Key: [16]byte{1}, Client: keyed}}
+			_, ack, err := s.Mint(t.Context(), k, w, nil)
+			must(t, err)
+			for _, step := range []struct {
+				wait time.Duration
+				want bool
+			}{{0, false}, {time.Minute, !keyed}, {s.opt.Limits.Window, true}} {
+				now = now.Add(step.wait)
+				got, err := s.Confirm(t.Context(), 1, true, []replica.Statement{{Key: k, Digest: ack.Digest}})
+				if err != nil || got[0] != step.want {
+					t.Errorf("%d bytes, Idempotency-Key %v, %v later: confirmed %v, %v", size, keyed, step.wait, got, err)
+				}
+			}
+		}
+	}
+}

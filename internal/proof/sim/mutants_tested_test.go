@@ -93,7 +93,7 @@ var tested = proofs{
 		"vclock/answer.go", "j < i && !s.outlives(t)", "j < i && (PLANTED || !s.outlives(t))",
 	}, "vclock TestRepeatedRequestLivesAsLongAsItsLastAnswerSaid"}, {mutant{
 		"window-of-driver", "a primary goes by another node's clock for how long it remembers a request",
-		"internal/storage/reap.go", "j.forgotten(st.Key, key, h)", "(PLANTED || j.forgotten(st.Key, key, h))",
+		"internal/storage/reap.go", "j.forgotten(l)", "(PLANTED || j.forgotten(l))",
 	}, "internal/storage TestAPrimaryConfirmsNothingThatRemembersARequest"}, {mutant{
 		"stamp-ahead", "a write is stamped above one of a clock that was far ahead, and so are all later ones",
 		"vclock/mint.go", "func (m Minter) horizon() int64 { return m.Now + m.Limits.Ahead.Milliseconds() }", "func (m Minter) horizon() int64 {\n	if PLANTED {\n		return math.MaxInt64\n	}\n	return m.Now + m.Limits.Ahead.Milliseconds()\n}",
