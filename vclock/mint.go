@@ -129,9 +129,24 @@ func (m Minter) Mint(cur Record, w Write) (Minted, error) {
 	})
 	next.Object = next.Purge(m.Now-m.Limits.Window.Milliseconds(), m.Limits.Retired)
 	if err := m.Limits.check(cur.Object, next.Object); err != nil {
-		return Minted{}, err
+		return Minted{}, m.nameExpired(err, next.Object)
 	}
 	return Minted{Record: next, Dot: dot}, nil
+}
+
+// nameExpired adds to a refusal how many expired values fill the key. No read shows them, so the user could not tell the cause.
+func (m Minter) nameExpired(err error, o Object) error {
+	expired := 0
+	for _, s := range o.Siblings {
+		if s.Expired(m.Now) {
+			expired++
+		}
+	}
+	if expired == 0 || errors.Is(err, ErrClock) {
+		return err
+	}
+	return fmt.Errorf("%w; expired values count for %.0f minutes, and the key has %d: a write with the context of a read replaces them, "+
+		"also if that read found nothing", err, m.Limits.Window.Minutes(), expired)
 }
 
 func matchID(ids []WriteID, id WriteID) (bool, error) {
