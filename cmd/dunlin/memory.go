@@ -12,7 +12,7 @@ import (
 
 const (
 	// gcPercent is GOGC where the user has set none. Nearly all of a node's memory are memtables, buffers and records, in
-	// which the collector has nothing to follow: to run it often costs little (internal/storage/DESIGN.md, Memory).
+	// which the collector has nothing to follow: to run it often costs little (internal/storage/cache/DESIGN.md).
 	gcPercent = 65
 	// containerShare is the part of a container's memory that the collector is to stay below. The rest is for what it
 	// does not know: badger's mapped logs and tables, and the kernel's part.
