@@ -8,11 +8,12 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/admission"
 )
 
 // admit refuses what the client may not do and what this node cannot do now. Any other request waits for its turn and is done.
-func (a *api) admit(rt *route, w *recorder, r *http.Request) *problem {
+func (a *api) admit(rt *route, w *recorder, r *http.Request) *web.Problem {
 	if p := a.checkOrigin(r); p != nil {
 		return p
 	}
@@ -27,34 +28,31 @@ func (a *api) admit(rt *route, w *recorder, r *http.Request) *problem {
 		return p
 	}
 	defer a.admission.Leave()
-	if _, waited := r.Context().Value(waitedKey{}).(time.Duration); waited && !w.sender.anonymous { // the token may have been revoked meanwhile
+	if _, waited := web.Waited(r.Context()); waited && !w.sender.anonymous { // the token may have been revoked meanwhile
 		if p := a.permit(rt, w, r); p != nil {
 			return p
 		}
 	}
 	if err := a.deps.Cluster.Ready(); err != nil {
-		return newProblem(http.StatusServiceUnavailable, "not-ready", err.Error())
+		return web.NewProblem(http.StatusServiceUnavailable, "not-ready", err.Error())
 	}
 	if a.epochs() == nil {
-		return newProblem(http.StatusServiceUnavailable, "not-ready", "no layout is known yet")
+		return web.NewProblem(http.StatusServiceUnavailable, "not-ready", "no layout is known yet")
 	}
 	return a.do(rt, w, r)
 }
 
 // do checks the names of the request's parameters and calls the handler.
-func (a *api) do(rt *route, w http.ResponseWriter, r *http.Request) *problem {
+func (a *api) do(rt *route, w http.ResponseWriter, r *http.Request) *web.Problem {
 	if rt.anyQuery {
 		return rt.handler(a, w, r, nil)
 	}
-	q, p := parseQuery(r.URL.RawQuery, rt.params)
+	q, p := web.ParseQuery(r.URL.RawQuery, rt.params)
 	if p != nil {
 		return p
 	}
 	return rt.handler(a, w, r, q)
 }
-
-// waitedKey finds in a request's context how long the request waited for its turn.
-type waitedKey struct{}
 
 // refusalPause is how long a request that finds the queue full waits for its refusal. Many clients ask again at once, whatever
 // Retry-After says: without the pause, refusing them would take most of the processors' time.
@@ -66,13 +64,13 @@ const maxAhead = 4 << 10
 
 // enter waits until the request is admitted. The caller ends the request's turn by a.admission.Leave. The timeout of the request
 // includes the wait. After three quarters of the timeout the request is refused, since too little time would be left for the work.
-func (a *api) enter(w http.ResponseWriter, r *http.Request) (*http.Request, *problem) {
+func (a *api) enter(w http.ResponseWriter, r *http.Request) (*http.Request, *web.Problem) {
 	if a.admission.TryEnter() {
 		return r, nil
 	}
 	start := time.Now()
 	if r.ContentLength > 0 && r.ContentLength <= maxAhead {
-		body, p := a.readBody(w, r, maxAhead)
+		body, p := a.timeouts.ReadBody(w, r, maxAhead)
 		if p != nil {
 			return r, p
 		}
@@ -99,18 +97,18 @@ func (a *api) enter(w http.ResponseWriter, r *http.Request) (*http.Request, *pro
 	if r.ContentLength < 0 || r.ContentLength > maxAhead {
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(a.opt.BodyTimeout)) // not every writer can
 	}
-	return r.WithContext(context.WithValue(r.Context(), waitedKey{}, waited)), nil
+	return r.WithContext(web.WithWaited(r.Context(), waited)), nil
 }
 
-func (a *api) overloaded(detail string) *problem {
+func (a *api) overloaded(detail string) *web.Problem {
 	a.metrics.refused.Inc()
-	return newProblem(http.StatusServiceUnavailable, "overloaded", detail+"; try again later")
+	return web.NewProblem(http.StatusServiceUnavailable, "overloaded", detail+"; try again later")
 }
 
 // timeoutOf returns the timeout that a request gives, or the default one. The handler refuses a wrong timeout later.
 func (a *api) timeoutOf(r *http.Request) time.Duration {
 	if given := r.URL.Query().Get("timeout"); given != "" {
-		if d, p := (query{{"timeout", given}}).timeout(a.opt.DefaultTimeout); p == nil {
+		if d, p := (web.Query{{Name: "timeout", Value: given}}).Timeout(a.opt.DefaultTimeout); p == nil {
 			return d
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -59,7 +60,7 @@ var (
 
 // headers sets what every answer about a key says.
 func (s shown) headers(h http.Header) {
-	h.Set(headerAcks, acks(s.Acks, s.N))
+	h.Set(web.HeaderAcks, acks(s.Acks, s.N))
 	if h.Get(headerNode) != s.node {
 		h.Set(headerNode, s.node)
 	}
@@ -75,7 +76,7 @@ func (s shown) headers(h http.Header) {
 		h.Set(headerContext, s.Token)
 	}
 	if n := len(s.Live); n > 1 {
-		h.Set(headerSiblings, strconv.Itoa(n))
+		h.Set(web.HeaderSiblings, strconv.Itoa(n))
 	}
 }
 
@@ -142,7 +143,7 @@ func (s shown) write(w http.ResponseWriter, r *http.Request, status int) {
 	h, f := w.Header(), s.form(r)
 	if f == asItIs && len(s.Live) == 1 {
 		s.valueHeaders(h)
-		send(w, status, s.Live[0].Value)
+		web.Send(w, status, s.Live[0].Value)
 		return
 	}
 	s.headers(h)
@@ -152,24 +153,18 @@ func (s shown) write(w http.ResponseWriter, r *http.Request, status int) {
 	switch f {
 	case asObject:
 		h.Set("Content-Type", objectType)
-		send(w, status, jsonLine(s.object()))
+		web.Send(w, status, web.JSONLine(s.object()))
 	case asJSON:
 		h.Set("Content-Type", "application/json")
-		send(w, http.StatusMultipleChoices, jsonLine(struct {
+		web.Send(w, http.StatusMultipleChoices, web.JSONLine(struct {
 			Context  string        `json:"context"`
 			Siblings []siblingJSON `json:"siblings"`
 		}{s.Token, s.siblingsJSON()}))
 	default:
 		boundary := s.boundary()
 		h.Set("Content-Type", "multipart/mixed; boundary="+boundary)
-		send(w, http.StatusMultipleChoices, s.multipart(boundary))
+		web.Send(w, http.StatusMultipleChoices, s.multipart(boundary))
 	}
-}
-
-func send(w http.ResponseWriter, status int, body []byte) {
-	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
-	w.WriteHeader(status)
-	_, _ = w.Write(body) // a client that has gone away needs no answer
 }
 
 // wantsJSON reports whether the client prefers JSON to the multipart form.

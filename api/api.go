@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/admission"
 	"github.com/dunlindb/dunlin/internal/buckets"
@@ -94,9 +95,8 @@ const (
 
 // Limits that no option changes.
 const (
-	MaxTimeout = 60 * time.Second // of the timeout parameter
-	MaxKey     = 1024             // bytes of a key
-	MaxLimit   = 10_000           // keys of one page of a listing
+	MaxKey   = 1024   // bytes of a key
+	MaxLimit = 10_000 // keys of one page of a listing
 )
 
 // Options are the settings of the interface. The zero value of each means its default.
@@ -145,7 +145,7 @@ func (o Options) withDefaults() Options {
 
 func (o Options) validate() error {
 	for name, s := range map[string]string{"R": o.R, "W": o.W} {
-		if _, err := parseQuorum(s, ring.MaxN); err != nil {
+		if _, err := web.ParseQuorum(s, ring.MaxN); err != nil {
 			return fmt.Errorf("api: option %s: %w", name, err)
 		}
 	}
@@ -156,8 +156,8 @@ func (o Options) validate() error {
 		return fmt.Errorf("api: option Audit: %q, want %s, %s or %s", o.Audit, AuditChanges, AuditWrites, AuditAll)
 	case o.MaxValue < 0 || o.MaxInFlight < 0 || o.MaxHeld < 0 || o.MaxConns < 0:
 		return errors.New("api: an option that counts is negative")
-	case o.DefaultTimeout < 0 || o.DefaultTimeout > MaxTimeout:
-		return fmt.Errorf("api: option DefaultTimeout: %s, want at most %s", o.DefaultTimeout, MaxTimeout)
+	case o.DefaultTimeout < 0 || o.DefaultTimeout > web.MaxTimeout:
+		return fmt.Errorf("api: option DefaultTimeout: %s, want at most %s", o.DefaultTimeout, web.MaxTimeout)
 	}
 	return nil
 }
@@ -166,6 +166,7 @@ func (o Options) validate() error {
 type api struct {
 	deps      Deps
 	opt       Options
+	timeouts  web.Timeouts
 	log       *slog.Logger
 	metrics   *metrics
 	admission *admission.Queue
@@ -213,6 +214,7 @@ func New(d Deps, opt Options) (*Handler, error) {
 	a := &api{deps: d, opt: opt, log: d.Log, refusals: rate{perSecond: refusalsPerSecond}, admission: admission.New(opt.MaxInFlight), origins: http.NewCrossOriginProtection(),
 		asClient: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}},
 		exporter: promhttp.HandlerFor(d.Registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4})}
+	a.timeouts = web.Timeouts{Body: opt.BodyTimeout, Gone: opt.GoneGrace}
 	a.required.Store(opt.Required)
 	for _, origin := range opt.TrustedOrigins {
 		if err := a.origins.AddTrustedOrigin(origin); err != nil {

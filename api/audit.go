@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 )
 
@@ -48,7 +49,7 @@ func (a *api) audit(rt *route, c sender, r *http.Request, status int) {
 		return
 	}
 	request := r.URL.EscapedPath()
-	bucket, badBucket := bucketOf(r)
+	bucket, badBucket := web.BucketOf(r)
 	// Readers of the log may have no right to a key. An invalid bucket may be a bucket and a key that were escaped together.
 	mayHaveKey := strings.Contains(rt.path, "{key}") || strings.Contains(rt.path, "{bucket}") && badBucket != nil
 	hasToken := strings.Contains(r.URL.Path, access.Prefix) // some clients revoke a token by itself, not by its id

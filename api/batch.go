@@ -11,13 +11,12 @@ import (
 	"os"
 	"strconv"
 	"sync"
-	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 )
 
 const (
-	ndjson = "application/x-ndjson"
 	// batchWorkers is how many operations of one batch are worked on at once.
 	batchWorkers = 16
 )
@@ -28,8 +27,8 @@ func (a *api) lineLimit() int { return 2*a.opt.MaxValue + 64<<10 }
 
 // batch does one operation a line, in any order, and answers one result a line, in the order of the operations. The
 // spool decides when the results are sent.
-func (a *api) batch(w http.ResponseWriter, r *http.Request, q query) *problem {
-	if p := q.untraced(); p != nil {
+func (a *api) batch(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+	if p := untraced(q); p != nil {
 		return p
 	}
 	// A parameter that is wrong for every line is refused once for the whole batch. Each line checks the properties of its bucket.
@@ -40,20 +39,20 @@ func (a *api) batch(w http.ResponseWriter, r *http.Request, q query) *problem {
 	if p := a.checkBatch(q, a.mostReplicas(c)); p != nil {
 		return p
 	}
-	if p := readableBody(r); p != nil {
+	if p := web.CheckJSONType(r); p != nil {
 		return p
 	}
 	for _, name := range []string{headerContext, headerIdempotency} {
 		if _, given := r.Header[name]; given {
-			return badRequest("a batch takes no " + name + "; context and idempotency_key belong into its lines").about(name)
+			return web.BadRequest("a batch takes no " + name + "; context and idempotency_key belong into its lines").About(name)
 		}
 	}
 	rc := http.NewResponseController(w)
 	_ = rc.EnableFullDuplex() // HTTP/1 only; others are
-	w.Header().Set("Content-Type", ndjson)
+	w.Header().Set("Content-Type", web.NDJSON)
 
 	// Each operation has the whole timeout, however long the batch waited.
-	ctx, cancel := context.WithCancel(context.WithValue(r.Context(), waitedKey{}, time.Duration(0)))
+	ctx, cancel := context.WithCancel(web.WithWaited(r.Context(), 0))
 	defer cancel()
 	out := newSpool(r, a.opt.MaxHeld, &a.spooled)
 	body := &timedBody{body: out.watch(r.Body), rc: rc, most: a.opt.BodyTimeout}
@@ -109,7 +108,7 @@ func (a *api) mostReplicas(c sender) replicas {
 	return replicas{most, most}
 }
 
-func (a *api) checkBatch(q query, n replicas) *problem {
+func (a *api) checkBatch(q web.Query, n replicas) *web.Problem {
 	var props = a.deps.Buckets.Get("") // there is no such bucket: none are set
 	if _, p := a.reading(q, props, n); p != nil {
 		return p
@@ -121,7 +120,7 @@ func (a *api) checkBatch(q query, n replicas) *problem {
 // runBatch reads lines and starts their operations. Each operation sends its result to a channel of its own. Operations on one
 // key are done in their order. The batch has one slot among the admitted requests. A further operation at once
 // takes another slot if one is free; else the batch does that operation before it reads on.
-func (a *api) runBatch(r *http.Request, in batchInput, q query, results chan<- chan resultJSON) {
+func (a *api) runBatch(r *http.Request, in batchInput, q web.Query, results chan<- chan resultJSON) {
 	slots := make(chan struct{}, batchWorkers)
 	var order keyOrder
 	for {
@@ -131,10 +130,10 @@ func (a *api) runBatch(r *http.Request, in batchInput, q query, results chan<- c
 		}
 		var large *lineTooLong
 		var o operation
-		var p *problem
+		var p *web.Problem
 		switch {
 		case errors.As(err, &large):
-			p = newProblem(http.StatusRequestEntityTooLarge, "too-large", err.Error())
+			p = web.NewProblem(http.StatusRequestEntityTooLarge, "too-large", err.Error())
 		case err != nil:
 			p = a.lineFailure(err)
 		case len(bytes.TrimSpace(line)) == 0:
@@ -201,16 +200,16 @@ func (k *keyOrder) enter(o operation) (before <-chan struct{}, finish func()) {
 	}
 }
 
-func (a *api) lineFailure(err error) *problem {
+func (a *api) lineFailure(err error) *web.Problem {
 	switch {
 	case errors.Is(err, errUnread):
-		return newProblem(http.StatusRequestEntityTooLarge, "too-large", fmt.Sprintf("the node holds at most %d MiB of results that the "+
+		return web.NewProblem(http.StatusRequestEntityTooLarge, "too-large", fmt.Sprintf("the node holds at most %d MiB of results that the "+
 			"client has not read; this line and all later ones were not done: send them in smaller batches", a.opt.MaxHeld>>20))
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return newProblem(http.StatusRequestTimeout, "slow-body", fmt.Sprintf("no line came within %s; the batch ends here: "+
+		return web.NewProblem(http.StatusRequestTimeout, "slow-body", fmt.Sprintf("no line came within %s; the batch ends here: "+
 			"send the remaining lines again, in smaller batches if a proxy is in between", a.opt.BodyTimeout))
 	}
-	return badRequest("the batch ends here: " + err.Error())
+	return web.BadRequest("the batch ends here: " + err.Error())
 }
 
 // collectResults writes the results into the spool in their order, and closes it. If the client has gone, the spool refuses them
@@ -219,17 +218,17 @@ func collectResults(results <-chan chan resultJSON, to *spool) {
 	defer to.close()
 	out := bufio.NewWriterSize(to, spoolChunk)
 	for turn := range results {
-		_, _ = out.Write(jsonLine(<-turn))
+		_, _ = out.Write(web.JSONLine(<-turn))
 		if len(results) == 0 { // results that follow each other closely are sent together
 			_ = out.Flush()
 		}
 	}
 }
 
-func failed(p *problem) resultJSON { return resultJSON{Status: p.Status, Problem: p} }
+func failed(p *web.Problem) resultJSON { return resultJSON{Status: p.Status, Problem: p} }
 
 // refused is the result of an operation that has stored nothing.
-func refused(p *problem) resultJSON { return failed(p.nothingStored()) }
+func refused(p *web.Problem) resultJSON { return failed(p.NothingStored()) }
 
 // counted counts an operation in the metrics and returns its result.
 func (a *api) counted(op string, res resultJSON) resultJSON {

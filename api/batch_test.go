@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -23,13 +24,13 @@ type resultDoc struct {
 	SiblingCount                   int `json:"sibling_count"`
 	Acks                           string
 	Repeated, Degraded             bool
-	Problem                        *problem
+	Problem                        *web.Problem
 }
 
 func (w *world) batch(target, body string, headers ...string) (out []resultDoc) {
 	w.t.Helper()
 	res := w.want(200, "POST", target, body, headers...)
-	if got := res.Header().Get("Content-Type"); got != ndjson {
+	if got := res.Header().Get("Content-Type"); got != web.NDJSON {
 		w.t.Fatalf("came as %s", got)
 	}
 	for dec := json.NewDecoder(res.Body); ; {
@@ -280,7 +281,7 @@ func FuzzOperation(f *testing.F) {
 		if p != nil {
 			return
 		}
-		if checkBucket(o.bucket) != nil || checkKey(o.key) != nil || !json.Valid(line) {
+		if web.CheckBucket(o.bucket) != nil || checkKey(o.key) != nil || !json.Valid(line) {
 			t.Fatalf("%q gave %+v", line, o)
 		}
 		// Text comes through as it is, or not at all.

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -11,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/buckets"
@@ -56,12 +56,12 @@ func (a *api) properties(bucket string) propertiesJSON {
 
 // listBuckets shows the buckets that have properties, or of which a live member has keys.
 // A user sees those that it may read.
-func (a *api) listBuckets(w http.ResponseWriter, r *http.Request, _ query) *problem {
+func (a *api) listBuckets(w http.ResponseWriter, r *http.Request, _ web.Query) *web.Problem {
 	c, p := a.identify(r)
 	if p != nil {
 		return p
 	}
-	ctx, cancel := a.working(r.Context(), a.opt.DefaultTimeout)
+	ctx, cancel := a.timeouts.Working(r.Context(), a.opt.DefaultTimeout)
 	defer cancel()
 	held, heard := a.deps.Buckets.Held(ctx)
 	names := slices.Concat(a.deps.Buckets.Names(), held)
@@ -77,7 +77,7 @@ func (a *api) listBuckets(w http.ResponseWriter, r *http.Request, _ query) *prob
 		doc.Buckets = append(doc.Buckets, a.properties(name))
 	}
 	doc.Missing = a.namesOf(unheard(a.epochs().Reading(), heard))
-	return writeJSON(w, http.StatusOK, doc)
+	return web.WriteJSON(w, http.StatusOK, doc)
 }
 
 // unheard lists the members that were not heard. If a majority of each partition's primaries was heard, the list is empty: then
@@ -104,34 +104,34 @@ func unheard(r *ring.Ring, heard []ring.NodeID) (out []ring.NodeID) {
 	return nil
 }
 
-func (a *api) getBucket(w http.ResponseWriter, r *http.Request, _ query) *problem {
-	bucket, p := bucketOf(r)
+func (a *api) getBucket(w http.ResponseWriter, r *http.Request, _ web.Query) *web.Problem {
+	bucket, p := web.BucketOf(r)
 	if p != nil {
 		return p
 	}
-	return writeJSON(w, http.StatusOK, a.properties(bucket))
+	return web.WriteJSON(w, http.StatusOK, a.properties(bucket))
 }
 
 const maxProperties = 64 << 10 // bytes of a PUT of properties
 
 // readChange reads the body of a change to a bucket, or to users, and refuses it if the right to the bucket was taken back meanwhile.
-func (a *api) readChange(w http.ResponseWriter, r *http.Request, bucket string) ([]byte, *problem) {
-	if p := readableBody(r); p != nil {
+func (a *api) readChange(w http.ResponseWriter, r *http.Request, bucket string) ([]byte, *web.Problem) {
+	if p := web.CheckJSONType(r); p != nil {
 		return nil, p
 	}
-	body, p := a.readBody(w, r, maxProperties)
+	body, p := a.timeouts.ReadBody(w, r, maxProperties)
 	if p != nil {
 		return nil, p
 	}
 	return body, a.judge(r, access.Admin, bucket)
 }
 
-func (a *api) putBucket(w http.ResponseWriter, r *http.Request, q query) *problem {
-	bucket, p := bucketOf(r)
+func (a *api) putBucket(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+	bucket, p := web.BucketOf(r)
 	if p != nil {
 		return p
 	}
-	timeout, p := q.timeout(a.opt.DefaultTimeout)
+	timeout, p := q.Timeout(a.opt.DefaultTimeout)
 	if p != nil {
 		return p
 	}
@@ -143,7 +143,7 @@ func (a *api) putBucket(w http.ResponseWriter, r *http.Request, q query) *proble
 	if p != nil {
 		return p
 	}
-	ctx, cancel := a.working(r.Context(), timeout)
+	ctx, cancel := a.timeouts.Working(r.Context(), timeout)
 	defer cancel()
 	epoch, cost, p := a.changeN(r.WithContext(ctx), bucket, n) // first: it may be refused, with nothing done
 	if p != nil {
@@ -151,7 +151,7 @@ func (a *api) putBucket(w http.ResponseWriter, r *http.Request, q query) *proble
 	}
 	var missing []ring.NodeID
 	if patch != (buckets.Patch{}) || epoch == 0 {
-		ctx, cancel := a.working(r.Context(), timeout) // the change of n may have used up the first timeout
+		ctx, cancel := a.timeouts.Working(r.Context(), timeout) // the change of n may have used up the first timeout
 		defer cancel()
 		var err error
 		if missing, err = a.deps.Buckets.Set(ctx, bucket, patch); err != nil {
@@ -163,76 +163,62 @@ func (a *api) putBucket(w http.ResponseWriter, r *http.Request, q query) *proble
 		if j.N != *n { // this node is not prepared for it yet
 			j.N, j.ReadN = *n, j.N
 		}
-		j.Epoch, j.Progress, j.Cost = epoch, "/cluster/transfers", cost
+		j.Epoch, j.Progress, j.Cost = epoch, web.Link(r, "/cluster/transfers"), cost
 		w.Header().Set("Location", j.Progress)
 	}
 	if len(missing) > 0 {
 		j.Missing = a.namesOf(missing)
-		w.Header().Set(headerMissing, strings.Join(j.Missing, ", "))
+		w.Header().Set(web.HeaderMissing, strings.Join(j.Missing, ", "))
 	}
 	if len(missing) > 0 || epoch > 0 {
-		return writeJSON(w, http.StatusAccepted, j)
+		return web.WriteJSON(w, http.StatusAccepted, j)
 	}
-	return writeJSON(w, http.StatusOK, j)
+	return web.WriteJSON(w, http.StatusOK, j)
 }
 
 // changeN asks the members to decide on a new n. It returns the epoch of the decision and the cost of the new n in words. If the
 // bucket has this n already, nothing is decided and the epoch is 0. All members take part in the change, and no other one can be made
 // meanwhile, so the right to the bucket is not enough.
-func (a *api) changeN(r *http.Request, bucket string, n *int) (epoch uint64, cost string, p *problem) {
+func (a *api) changeN(r *http.Request, bucket string, n *int) (epoch uint64, cost string, p *web.Problem) {
 	l := a.epochs().Newest().Layout()
 	if n == nil || *n == l.NFor(bucket) {
 		return 0, "", nil
 	}
 	if p := a.judge(r, access.Admin, access.Everything); p != nil {
-		return 0, "", p.about("n")
+		return 0, "", p.About("n")
 	}
 	epoch, err := a.deps.Membership.Apply(r.Context(), MemberChange{Action: "bucket", Bucket: bucket, N: *n})
 	if err != nil {
-		return 0, "", changeProblem(err).about("n")
+		return 0, "", changeProblem(err).About("n")
 	}
 	return epoch, FewerReplicas("keys of this bucket", min(l.NFor(bucket), len(l.Members)), *n, len(l.Members)), nil
 }
 
-func (a *api) bucketFailure(err error) *problem {
+func (a *api) bucketFailure(err error) *web.Problem {
 	var invalid *buckets.InvalidError
 	switch {
 	case errors.As(err, &invalid):
-		return badParameter(invalid.Property, err.Error())
+		return web.BadParameter(invalid.Property, err.Error())
 	case errors.Is(err, buckets.ErrTooMany):
-		return newProblem(http.StatusConflict, "too-many-buckets", err.Error())
+		return web.NewProblem(http.StatusConflict, "too-many-buckets", err.Error())
 	case errors.Is(err, coordinator.ErrFull):
-		p := newProblem(http.StatusInsufficientStorage, "disk-full", err.Error())
+		p := web.NewProblem(http.StatusInsufficientStorage, "disk-full", err.Error())
 		p.Outcome = coordinator.Indeterminate // n may have been changed
 		return p
 	}
 	a.log.Error("properties or users not stored", "err", err)
-	p := newProblem(http.StatusInternalServerError, "internal", err.Error())
+	p := web.NewProblem(http.StatusInternalServerError, "internal", err.Error())
 	p.Outcome = coordinator.Indeterminate
 	return p
 }
 
-// readableBody refuses a body that is certainly no JSON. The Content-Type that curl -d sends by itself counts as none.
-func readableBody(r *http.Request) *problem {
-	if e := r.Header.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "identity") {
-		return newProblem(http.StatusUnsupportedMediaType, "media-type", "a body with a Content-Encoding is not read here; send it unpacked")
-	}
-	media, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
-	switch strings.ToLower(strings.TrimSpace(media)) {
-	case "", "application/json", ndjson, "application/ndjson", "application/jsonl", "application/x-www-form-urlencoded",
-		"text/plain", anyBytes:
-		return nil
-	}
-	return newProblem(http.StatusUnsupportedMediaType, "media-type", fmt.Sprintf("%q is not read here; send JSON", shorten(media)))
-}
-
 // parsePatch reads the JSON object of a PUT. null sets a property back to its default. If n is not named, it is nil.
-func (a *api) parsePatch(body []byte, bucket string) (c buckets.Patch, n *int, p *problem) {
+func (a *api) parsePatch(body []byte, bucket string) (c buckets.Patch, n *int, p *web.Problem) {
 	l := a.epochs().Newest().Layout()
 	fields := map[string]json.RawMessage{}
-	if p := parseObject("the body", body, func(name string, value json.RawMessage) *problem {
+	if p := web.ParseObject("the body", body, func(name string, value json.RawMessage) *web.Problem {
 		if _, twice := fields[name]; twice {
-			return badParameter(name, "property "+name+" is given twice")
+			return web.BadParameter(name, "property "+name+" is given twice")
 		}
 		fields[name] = value
 		return nil
@@ -250,7 +236,7 @@ func (a *api) parsePatch(body []byte, bucket string) (c buckets.Patch, n *int, p
 		replicas = *n
 	}
 	for name, value := range fields {
-		var p *problem
+		var p *web.Problem
 		switch name {
 		case "r":
 			c.R, p = quorumProperty(name, value, replicas)
@@ -263,16 +249,16 @@ func (a *api) parsePatch(body []byte, bucket string) (c buckets.Patch, n *int, p
 		case "session":
 			c.Session = new(bool)
 			if err := json.Unmarshal(value, c.Session); err != nil { // null: the default, which is false
-				p = badParameter(name, "session is true or false")
+				p = web.BadParameter(name, "session is true or false")
 			}
 		case "n":
 		case "bucket":
 			var s *string
 			if s, p = textProperty(name, value); p == nil && *s != bucket {
-				p = badParameter(name, "the body names another bucket than the path")
+				p = web.BadParameter(name, "the body names another bucket than the path")
 			}
 		default:
-			p = badParameter(shorten(name), fmt.Sprintf("unknown property %q; there are r, w, conflict, ttl, session and n", shorten(name)))
+			p = web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown property %q; there are r, w, conflict, ttl, session and n", web.Shorten(name)))
 		}
 		if p != nil {
 			return c, nil, p
@@ -285,7 +271,7 @@ func (a *api) parsePatch(body []byte, bucket string) (c buckets.Patch, n *int, p
 }
 
 // fitsN refuses an n that is less than the bucket's r or w after the change.
-func (a *api) fitsN(bucket string, c buckets.Patch, n int) *problem {
+func (a *api) fitsN(bucket string, c buckets.Patch, n int) *web.Problem {
 	now := a.deps.Buckets.Get(bucket)
 	for _, x := range []struct {
 		name, now, node string
@@ -298,51 +284,17 @@ func (a *api) fitsN(bucket string, c buckets.Patch, n int) *problem {
 		if s == "" {
 			s, whose = x.node, "this node's default"
 		}
-		if _, err := parseQuorum(s, n); err != nil {
-			return badParameter("n", fmt.Sprintf("n=%d is less than %s=%s, which is %s; set %s in the same request", n, x.name, s, whose, x.name))
+		if _, err := web.ParseQuorum(s, n); err != nil {
+			return web.BadParameter("n", fmt.Sprintf("n=%d is less than %s=%s, which is %s; set %s in the same request", n, x.name, s, whose, x.name))
 		}
 	}
 	return nil
 }
 
-// parseObject calls field for each member of the one JSON object that body is. The text in what names the body in errors.
-func parseObject(what string, body []byte, field func(name string, value json.RawMessage) *problem) *problem {
-	bad := func(err error) *problem { return badRequest(what + " is no JSON object: " + err.Error()) }
-	body = bytes.TrimPrefix(body, []byte("\ufeff")) // some editors begin files with a byte-order mark
-	dec := json.NewDecoder(bytes.NewReader(body))
-	open, err := dec.Token()
-	if err != nil {
-		return bad(err)
-	}
-	if open != json.Delim('{') {
-		return bad(errors.New("it does not begin with a brace"))
-	}
-	for dec.More() {
-		name, err := dec.Token()
-		if err != nil {
-			return bad(err)
-		}
-		var value json.RawMessage
-		if err := dec.Decode(&value); err != nil {
-			return bad(err)
-		}
-		if p := field(name.(string), value); p != nil { // the decoder lets only a string be a name
-			return p
-		}
-	}
-	if _, err := dec.Token(); err != nil {
-		return bad(err)
-	}
-	if len(bytes.TrimSpace(body[dec.InputOffset():])) > 0 {
-		return bad(errors.New("more follows it"))
-	}
-	return nil
-}
-
-func textProperty(name string, value json.RawMessage) (*string, *problem) {
+func textProperty(name string, value json.RawMessage) (*string, *web.Problem) {
 	var s *string
 	if err := json.Unmarshal(value, &s); err != nil {
-		return nil, badParameter(name, name+" is not a string")
+		return nil, web.BadParameter(name, name+" is not a string")
 	}
 	if s == nil {
 		s = new(string)
@@ -351,49 +303,49 @@ func textProperty(name string, value json.RawMessage) (*string, *problem) {
 }
 
 // quorumProperty reads r or w, which may be a string or a JSON number.
-func quorumProperty(name string, value json.RawMessage, n int) (*string, *problem) {
+func quorumProperty(name string, value json.RawMessage, n int) (*string, *web.Problem) {
 	var s *string
 	var k int
 	if json.Unmarshal(value, &k) == nil && string(value) != "null" {
 		s = new(fmt.Sprint(k))
 	} else {
-		var p *problem
+		var p *web.Problem
 		if s, p = textProperty(name, value); p != nil {
-			return nil, badParameter(name, name+" is neither a number nor one, quorum or all")
+			return nil, web.BadParameter(name, name+" is neither a number nor one, quorum or all")
 		}
 	}
 	if *s == "" {
 		return s, nil
 	}
-	if _, err := parseQuorum(*s, n); err != nil {
-		return nil, badParameter(name, name+"="+err.Error())
+	if _, err := web.ParseQuorum(*s, n); err != nil {
+		return nil, web.BadParameter(name, name+"="+err.Error())
 	}
 	return s, nil
 }
 
-func ttlProperty(value json.RawMessage) (*time.Duration, *problem) {
+func ttlProperty(value json.RawMessage) (*time.Duration, *web.Problem) {
 	s, p := textProperty("ttl", value)
 	if p != nil {
-		return nil, badParameter("ttl", "ttl is not a string such as 30s or 24h")
+		return nil, web.BadParameter("ttl", "ttl is not a string such as 30s or 24h")
 	}
 	if *s == "" || *s == "none" {
 		return new(time.Duration), nil
 	}
-	d, p := query{{"ttl", *s}}.duration("ttl", 0, buckets.MinTTL, buckets.MaxTTL)
+	d, p := web.Query{{Name: "ttl", Value: *s}}.Duration("ttl", 0, buckets.MinTTL, buckets.MaxTTL)
 	return &d, p
 }
 
 // numberOfReplicas reads n. null stands for the cluster's n.
-func numberOfReplicas(value json.RawMessage, n int) (*int, *problem) {
+func numberOfReplicas(value json.RawMessage, n int) (*int, *web.Problem) {
 	var k *int
 	if err := json.Unmarshal(value, &k); err != nil {
-		return nil, badParameter("n", "n is not a number; write it without quotes, as in {\"n\":3}")
+		return nil, web.BadParameter("n", "n is not a number; write it without quotes, as in {\"n\":3}")
 	}
 	if k == nil {
 		return &n, nil
 	}
 	if *k < 1 || *k > maxN {
-		return nil, badParameter("n", fmt.Sprintf("n=%d is out of range: use 1 to %d", *k, maxN))
+		return nil, web.BadParameter("n", fmt.Sprintf("n=%d is out of range: use 1 to %d", *k, maxN))
 	}
 	return k, nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/ring"
@@ -140,7 +141,7 @@ func TestBucketMissesAMember(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.peers.deaf[thirdID] = true
 	res := w.want(202, "PUT", "/buckets/b", `{"r":1}`)
-	if p := bucketDoc(t, res); len(p.Missing) != 1 || p.Missing[0] != "n3" || res.Header().Get(headerMissing) != "n3" {
+	if p := bucketDoc(t, res); len(p.Missing) != 1 || p.Missing[0] != "n3" || res.Header().Get(web.HeaderMissing) != "n3" {
 		t.Errorf("202: %s", res.Body)
 	}
 }

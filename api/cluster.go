@@ -5,13 +5,14 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/ring"
 )
 
-func (a *api) members(w http.ResponseWriter, _ *http.Request, _ query) *problem {
+func (a *api) members(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
 	epoch, members := a.describe(a.deps.Cluster.Members())
-	return writeJSON(w, http.StatusOK, struct {
+	return web.WriteJSON(w, http.StatusOK, struct {
 		Epoch   uint64          `json:"epoch"`
 		Members []client.Member `json:"members"`
 	}{epoch, members})
@@ -40,7 +41,7 @@ func (a *api) describe(members []Member) (epoch uint64, out []client.Member) {
 
 // ring shows the owners of each partition in preference order. An owner is an index into the list of members, since ids would make
 // the answer long.
-func (a *api) ring(w http.ResponseWriter, _ *http.Request, _ query) *problem {
+func (a *api) ring(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
 	type owner struct {
 		ID     string `json:"id"`
 		Name   string `json:"name"`
@@ -82,7 +83,7 @@ func (a *api) ring(w http.ResponseWriter, _ *http.Request, _ query) *problem {
 			doc.Owners[p] = append(doc.Owners[p], place[id])
 		}
 	}
-	return writeJSON(w, http.StatusOK, doc)
+	return web.WriteJSON(w, http.StatusOK, doc)
 }
 
 func clusterID(rg *ring.Ring) string {
@@ -91,7 +92,7 @@ func clusterID(rg *ring.Ring) string {
 }
 
 // ringOfKey shows a key's partition and preference list, and the primaries among which a write needs its quorum.
-func (a *api) ringOfKey(w http.ResponseWriter, r *http.Request, _ query) *problem {
+func (a *api) ringOfKey(w http.ResponseWriter, r *http.Request, _ web.Query) *web.Problem {
 	t, p := a.targetOf(r)
 	if p != nil {
 		return p
@@ -133,5 +134,5 @@ func (a *api) ringOfKey(w http.ResponseWriter, r *http.Request, _ query) *proble
 		}
 		doc.Writes = append(doc.Writes, q)
 	}
-	return writeJSON(w, http.StatusOK, doc)
+	return web.WriteJSON(w, http.StatusOK, doc)
 }

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -39,7 +40,7 @@ func mediaOf(s *vclock.Sibling) (contentType, coding string) {
 }
 
 // parseCodings reads the values of a Content-Encoding. The result is in lower case; "" for identity.
-func parseCodings(values ...string) (string, *problem) {
+func parseCodings(values ...string) (string, *web.Problem) {
 	var out []string
 	for coding := range strings.SplitSeq(strings.Join(values, ","), ",") {
 		coding = strings.ToLower(strings.Trim(coding, " \t"))
@@ -47,17 +48,17 @@ func parseCodings(values ...string) (string, *problem) {
 		case coding == "" || coding == "identity":
 			continue
 		case strings.HasPrefix(coding, "utf"):
-			return "", badCoding(fmt.Sprintf("%s is no Content-Encoding but a charset; send Content-Type: text/plain; charset=%[1]s", shorten(coding)))
+			return "", badCoding(fmt.Sprintf("%s is no Content-Encoding but a charset; send Content-Type: text/plain; charset=%[1]s", web.Shorten(coding)))
 		case !httpguts.ValidHeaderFieldName(coding): // both are tokens
-			return "", badCoding(fmt.Sprintf("%q is no Content-Encoding; send one such as gzip, br or zstd, or none", shorten(coding)))
+			return "", badCoding(fmt.Sprintf("%q is no Content-Encoding; send one such as gzip, br or zstd, or none", web.Shorten(coding)))
 		}
 		out = append(out, coding)
 	}
 	return strings.Join(out, ", "), nil
 }
 
-func badCoding(detail string) *problem {
-	return newProblem(http.StatusUnsupportedMediaType, "media-type", detail).about("Content-Encoding")
+func badCoding(detail string) *web.Problem {
+	return web.NewProblem(http.StatusUnsupportedMediaType, "media-type", detail).About("Content-Encoding")
 }
 
 // readable reports whether a request's Accept-Encoding takes a value of these codings (RFC 9110, 12.5.3).
@@ -72,13 +73,13 @@ func readable(h http.Header, codings string) bool {
 }
 
 // unreadable is the answer where it does not.
-func unreadable(codings string) *problem {
+func unreadable(codings string) *web.Problem {
 	detail := "the value is stored without a Content-Encoding, which the Accept-Encoding refuses; leave identity;q=0 out"
 	if codings != "" {
 		detail = fmt.Sprintf("the value is stored with Content-Encoding %s, which the Accept-Encoding leaves out; "+
 			"send Accept-Encoding: %[1]s, and decode what comes", codings)
 	}
-	return newProblem(http.StatusNotAcceptable, "not-acceptable", detail).about("Accept-Encoding")
+	return web.NewProblem(http.StatusNotAcceptable, "not-acceptable", detail).About("Accept-Encoding")
 }
 
 // acceptsCoding judges one coding. A client accepts a coding that it does not name by *, and identity by default.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -31,7 +32,7 @@ type etag struct {
 
 func (e etags) given() bool { return e.any || len(e.tags) > 0 }
 
-func conditionsOf(h http.Header) (c conditions, p *problem) {
+func conditionsOf(h http.Header) (c conditions, p *web.Problem) {
 	if c.match, p = parseETags(h, "If-Match"); p != nil {
 		return c, p
 	}
@@ -41,7 +42,7 @@ func conditionsOf(h http.Header) (c conditions, p *problem) {
 	if since, given := h["If-Unmodified-Since"]; given && !c.match.given() {
 		var err error
 		if c.unmodified, err = http.ParseTime(strings.Join(since, ",")); err != nil {
-			return c, badRequest("If-Unmodified-Since is no date; send the Last-Modified of an answer, such as " + http.TimeFormat).about("If-Unmodified-Since")
+			return c, web.BadRequest("If-Unmodified-Since is no date; send the Last-Modified of an answer, such as " + http.TimeFormat).About("If-Unmodified-Since")
 		}
 	}
 	if since, given := h["If-Modified-Since"]; given && !c.noneMatch.given() {
@@ -51,13 +52,13 @@ func conditionsOf(h http.Header) (c conditions, p *problem) {
 }
 
 // parseETags reads * or a list of entity tags (RFC 9110, 8.8.3).
-func parseETags(h http.Header, name string) (etags, *problem) {
+func parseETags(h http.Header, name string) (etags, *web.Problem) {
 	values := h.Values(name)
 	if len(values) == 0 {
 		return etags{}, nil
 	}
-	bad := func() (etags, *problem) {
-		return etags{}, badRequest(name + " is neither * nor a list of ETags, which are in double quotes").about(name)
+	bad := func() (etags, *web.Problem) {
+		return etags{}, web.BadRequest(name + " is neither * nor a list of ETags, which are in double quotes").About(name)
 	}
 	rest := strings.TrimSpace(strings.Join(values, ","))
 	if rest == "*" {
@@ -134,21 +135,21 @@ func (c conditions) isNews(s shown, tag string) bool {
 func second(s vclock.Stamp) time.Time { return s.Time().Truncate(time.Second) }
 
 // conditionFailed returns the answer to a request whose condition does not hold.
-func conditionFailed() *problem {
-	return newProblem(http.StatusPreconditionFailed, "precondition",
+func conditionFailed() *web.Problem {
+	return web.NewProblem(http.StatusPreconditionFailed, "precondition",
 		"the key is not, or no longer, what the condition says; read it again")
 }
 
 // checkWholeWrite refuses header fields that a write here would not obey: Range fields would write a part of a value, and
 // If-Modified-Since is for reads.
-func checkWholeWrite(h http.Header) *problem {
+func checkWholeWrite(h http.Header) *web.Problem {
 	for _, x := range [...]struct{ name, cure string }{
 		{"Content-Range", "a value is written as a whole: send all of it, without Content-Range"},
 		{"Range", "a value is written and deleted as a whole: send no Range"},
 		{"If-Modified-Since", "If-Modified-Since is for reads; a write takes If-Match, If-None-Match or If-Unmodified-Since"},
 	} {
 		if _, given := h[x.name]; given {
-			return badRequest(x.cure).about(x.name)
+			return web.BadRequest(x.cure).About(x.name)
 		}
 	}
 	return nil
@@ -156,10 +157,10 @@ func checkWholeWrite(h http.Header) *problem {
 
 // unconditional makes a handler refuse conditions, which only requests of one key take.
 func unconditional(h handler) handler {
-	return func(a *api, w http.ResponseWriter, r *http.Request, q query) *problem {
+	return func(a *api, w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 		for _, name := range [...]string{"If-Match", "If-None-Match", "If-Unmodified-Since"} {
 			if _, given := r.Header[name]; given {
-				return badRequest("only a request of one key takes " + name + "; send this one without it").about(name)
+				return web.BadRequest("only a request of one key takes " + name + "; send this one without it").About(name)
 			}
 		}
 		if p := checkWholeWrite(r.Header); p != nil {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 )
 
@@ -44,7 +45,7 @@ func (c sender) name() string {
 }
 
 // must refuses what the sender has no right to. The refusal is the same whatever the bucket holds, and whether it exists.
-func (c sender) must(least access.Right, bucket string) *problem {
+func (c sender) must(least access.Right, bucket string) *web.Problem {
 	if c.anonymous || c.May(least, bucket) {
 		return nil
 	}
@@ -52,11 +53,11 @@ func (c sender) must(least access.Right, bucket string) *problem {
 	if bucket == access.Everything {
 		what = "all buckets (*)"
 	}
-	return newProblem(http.StatusForbidden, "forbidden", fmt.Sprintf("this needs the right %s to %s, which %s does not have", least, what, c.name()))
+	return web.NewProblem(http.StatusForbidden, "forbidden", fmt.Sprintf("this needs the right %s to %s, which %s does not have", least, what, c.name()))
 }
 
 // permit refuses a request without the right that its route needs. It leaves the sender in rec.
-func (a *api) permit(rt *route, rec *recorder, r *http.Request) (p *problem) {
+func (a *api) permit(rt *route, rec *recorder, r *http.Request) (p *web.Problem) {
 	if rt.right.to == toNothing {
 		return nil
 	}
@@ -73,7 +74,7 @@ func (a *api) permit(rt *route, rec *recorder, r *http.Request) (p *problem) {
 		if rec.sender.anonymous {
 			return nil
 		}
-		bucket, p := bucketOf(r)
+		bucket, p := web.BucketOf(r)
 		if p != nil {
 			return p
 		}
@@ -86,12 +87,12 @@ func (a *api) permit(rt *route, rec *recorder, r *http.Request) (p *problem) {
 		}
 		return rec.sender.must(rt.right.least, access.Everything)
 	}
-	return newProblem(http.StatusForbidden, "forbidden", "nobody has a right to "+rt.method+" "+rt.path)
+	return web.NewProblem(http.StatusForbidden, "forbidden", "nobody has a right to "+rt.method+" "+rt.path)
 }
 
 // refusal is what a client without a right gets. A node that is not ready may not have heard yet of the client's token, or of its right: then the
 // client is to ask another node, or again.
-func (a *api) refusal(r *http.Request, p *problem) *problem {
+func (a *api) refusal(r *http.Request, p *web.Problem) *web.Problem {
 	known := strings.HasPrefix(credentialOf(r.Header), access.Prefix) || r.TLS != nil && len(r.TLS.VerifiedChains) > 0
 	if !known || !isRefusal(p.Status) || a.deps.Cluster.Ready() == nil {
 		return p
@@ -100,8 +101,8 @@ func (a *api) refusal(r *http.Request, p *problem) *problem {
 }
 
 // notReadyForStrangers has no reason, which may name nodes.
-func notReadyForStrangers() *problem {
-	return newProblem(http.StatusServiceUnavailable, "not-ready", "not ready: the reason is only for clients with credentials")
+func notReadyForStrangers() *web.Problem {
+	return web.NewProblem(http.StatusServiceUnavailable, "not-ready", "not ready: the reason is only for clients with credentials")
 }
 
 // RequireCredentials has the node refuse clients without credentials from now on.
@@ -117,7 +118,7 @@ func (a *api) exposed() string {
 
 // judge refuses a request that is not allowed to do something with a bucket. It looks at the credentials anew, so that a revocation
 // ends a long request, too: a batch, or a change whose body comes slowly.
-func (a *api) judge(r *http.Request, least access.Right, bucket string) *problem {
+func (a *api) judge(r *http.Request, least access.Right, bucket string) *web.Problem {
 	c, p := a.identify(r)
 	if p != nil {
 		return p
@@ -127,13 +128,13 @@ func (a *api) judge(r *http.Request, least access.Right, bucket string) *problem
 
 // identify finds out who sent a request. Credentials count on open nodes, too, so that a client that was given a token notices what it
 // lacks before all nodes ask for one. With a problem, the sender is named as far as it is known, and has no rights.
-func (a *api) identify(r *http.Request) (sender, *problem) {
+func (a *api) identify(r *http.Request) (sender, *web.Problem) {
 	// Others are meant for a proxy, or come from one.
 	if credential := credentialOf(r.Header); strings.HasPrefix(credential, access.Prefix) {
 		c, err := a.deps.Access.Identify(credential)
 		if err != nil {
 			p := unauthenticated(err.Error())
-			p.badToken = true
+			p.BadToken = true
 			return sender{Caller: c}, p
 		}
 		return sender{Caller: c}, nil
@@ -152,8 +153,8 @@ func (a *api) identify(r *http.Request) (sender, *problem) {
 	return sender{anonymous: true}, nil
 }
 
-func unauthenticated(detail string) *problem {
-	return newProblem(http.StatusUnauthorized, "unauthenticated", detail)
+func unauthenticated(detail string) *web.Problem {
+	return web.NewProblem(http.StatusUnauthorized, "unauthenticated", detail)
 }
 
 // credentialOf returns what an Authorization header proves its sender by: the token of Bearer, or the password of Basic. It is empty

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/vclock"
@@ -31,10 +32,10 @@ var refusals = []struct {
 }
 
 // failure turns an error of the coordinator into an answer.
-func (a *api) failure(err error, write bool) *problem {
+func (a *api) failure(err error, write bool) *web.Problem {
 	for _, r := range refusals {
 		if errors.Is(err, r.err) {
-			p := newProblem(r.status, r.kind, err.Error()+"; "+r.advice)
+			p := web.NewProblem(r.status, r.kind, err.Error()+"; "+r.advice)
 			p.Retryable = false
 			p.Outcome = coordinator.None
 			return p
@@ -52,63 +53,66 @@ func (a *api) failure(err error, write bool) *problem {
 }
 
 // writeFailure turns an error of a write into an answer.
-func (a *api) writeFailure(err error) *problem {
+func (a *api) writeFailure(err error) *web.Problem {
 	if failed, ok := errors.AsType[*kv.ConditionError](err); ok {
 		p := conditionFailed()
-		p.acks, p.siblings = acks(failed.Acks, failed.N), failed.Siblings
-		return p.nothingStored()
+		p.Acks, p.Siblings = acks(failed.Acks, failed.N), failed.Siblings
+		return p.NothingStored()
 	}
 	if errors.Is(err, kv.ErrSessionUnsure) {
-		return newProblem(http.StatusServiceUnavailable, "quorum-unavailable", err.Error()).nothingStored()
+		return web.NewProblem(http.StatusServiceUnavailable, "quorum-unavailable", err.Error()).NothingStored()
 	}
 	_, inRead := errors.AsType[*kv.ReadError](err)
 	p := a.failure(err, !inRead)
 	if conflict, ok := errors.AsType[*kv.ConflictError](err); ok {
-		p.siblings = conflict.Siblings
+		p.Siblings = conflict.Siblings
 	}
-	return p.nothingStored()
+	return p.NothingStored()
 }
 
-func (a *api) plainFailure(err error) *problem {
+func (a *api) plainFailure(err error) *web.Problem {
 	switch {
 	case errors.Is(err, coordinator.ErrCorrupt):
-		return newProblem(http.StatusServiceUnavailable, "replica-corrupt", err.Error()+"; it heals from its peers")
+		return web.NewProblem(http.StatusServiceUnavailable, "replica-corrupt", err.Error()+"; it heals from its peers")
 	case errors.Is(err, context.DeadlineExceeded):
-		return newProblem(http.StatusGatewayTimeout, "timeout", "the request's time ran out; timeout gives it more, up to "+MaxTimeout.String())
+		return web.NewProblem(http.StatusGatewayTimeout, "timeout", "the request's time ran out; timeout gives it more, up to "+web.MaxTimeout.String())
 	case errors.Is(err, context.Canceled):
-		p := newProblem(http.StatusServiceUnavailable, "cancelled", "the client closed the connection")
-		p.gone = true
+		p := web.NewProblem(http.StatusServiceUnavailable, "cancelled", "the client closed the connection")
+		p.Gone = true
 		return p
 	}
 	a.log.Error("request failed", "err", err)
-	return newProblem(http.StatusInternalServerError, "internal", err.Error())
+	return web.NewProblem(http.StatusInternalServerError, "internal", err.Error())
 }
 
-func (a *api) quorumFailure(q *coordinator.QuorumError, write bool) *problem {
-	var p *problem
+func (a *api) quorumFailure(q *coordinator.QuorumError, write bool) *web.Problem {
+	var p *web.Problem
 	switch q.Kind {
 	case coordinator.Timeout:
-		p = newProblem(http.StatusGatewayTimeout, "quorum-timeout", q.Error())
+		p = web.NewProblem(http.StatusGatewayTimeout, "quorum-timeout", q.Error())
 	case coordinator.Full:
-		p = newProblem(http.StatusInsufficientStorage, "disk-full", q.Error())
+		p = web.NewProblem(http.StatusInsufficientStorage, "disk-full", q.Error())
 	case coordinator.Overloaded:
-		p = newProblem(http.StatusServiceUnavailable, "overloaded", q.Error())
+		p = web.NewProblem(http.StatusServiceUnavailable, "overloaded", q.Error())
 	case coordinator.NotReady:
-		p = newProblem(http.StatusServiceUnavailable, "not-ready", q.Error())
+		p = web.NewProblem(http.StatusServiceUnavailable, "not-ready", q.Error())
 	case coordinator.Cancelled:
-		p = newProblem(http.StatusServiceUnavailable, "cancelled", q.Error())
-		p.gone = true
+		p = web.NewProblem(http.StatusServiceUnavailable, "cancelled", q.Error())
+		p.Gone = true
 	default:
-		p = newProblem(http.StatusServiceUnavailable, "quorum-unavailable", q.Error())
+		p = web.NewProblem(http.StatusServiceUnavailable, "quorum-unavailable", q.Error())
 	}
 	required, acked := q.Required, q.Acked
-	p.Parameter, p.Required, p.Acked, p.n = q.Parameter, &required, &acked, q.N
+	p.Parameter, p.Required, p.Acked = q.Parameter, &required, &acked
+	if q.N > 0 {
+		p.Acks = acks(acked, q.N)
+	}
 	for _, r := range q.Replicas {
 		name := r.Name
 		if name == "" {
 			name = a.nameOf(r.Node)
 		}
-		p.Replicas = append(p.Replicas, replicaProblem{Node: name, Role: r.Role, Outcome: r.Outcome, Detail: r.Detail})
+		p.Replicas = append(p.Replicas, web.Replica{Node: name, Role: r.Role, Outcome: r.Outcome, Detail: r.Detail})
 	}
 	if write {
 		p.Outcome = q.Outcome

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -37,8 +38,8 @@ func TestQuorumErrors(t *testing.T) {
 		if got := res.Header().Get("Retry-After") != ""; got != (want == 503) {
 			t.Errorf("kind %d: Retry-After %q", kind, res.Header().Get("Retry-After"))
 		}
-		if p.Retryable != (want != 507) || res.Header().Get(headerAcks) != "1/3" {
-			t.Errorf("kind %d: retryable %v, acks %q", kind, p.Retryable, res.Header().Get(headerAcks))
+		if p.Retryable != (want != 507) || res.Header().Get(web.HeaderAcks) != "1/3" {
+			t.Errorf("kind %d: retryable %v, acks %q", kind, p.Retryable, res.Header().Get(web.HeaderAcks))
 		}
 		if p := problemOf(t, w.want(want, "GET", "/kv/b/k", "")); p.Outcome != "" {
 			t.Errorf("kind %d: a read has the outcome %q", kind, p.Outcome)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -20,17 +21,17 @@ func expires(v *vclock.Sibling) string {
 }
 
 // parseExpires reads what expires renders, in Unix milliseconds. The instant is as far from now as a ttl may be.
-func parseExpires(s string, now time.Time) (int64, *problem) {
+func parseExpires(s string, now time.Time) (int64, *web.Problem) {
 	t, err := time.Parse(time.RFC3339, s)
 	if err != nil {
-		return 0, badParameter("expires", fmt.Sprintf("expires=%q; use an instant such as %s, or the parameter ttl",
-			shorten(s), now.Add(time.Hour).UTC().Format(time.RFC3339)))
+		return 0, web.BadParameter("expires", fmt.Sprintf("expires=%q; use an instant such as %s, or the parameter ttl",
+			web.Shorten(s), now.Add(time.Hour).UTC().Format(time.RFC3339)))
 	}
 	switch left := t.Sub(now); {
 	case left < buckets.MinTTL:
-		return 0, badParameter("expires", "expires="+s+" has passed: the value would never be seen")
+		return 0, web.BadParameter("expires", "expires="+s+" has passed: the value would never be seen")
 	case left > buckets.MaxTTL:
-		return 0, badParameter("expires", fmt.Sprintf("expires=%s is more than %s away; leave it out for a value that never expires", s, buckets.MaxTTL))
+		return 0, web.BadParameter("expires", fmt.Sprintf("expires=%s is more than %s away; leave it out for a value that never expires", s, buckets.MaxTTL))
 	}
 	return t.UnixMilli(), nil
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"net/http"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -31,16 +32,16 @@ type heldSiblingJSON struct {
 }
 
 // explain shows what each member holds of a key. It asks all members, without a quorum.
-func (a *api) explain(w http.ResponseWriter, r *http.Request, q query) *problem {
+func (a *api) explain(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	t, p := a.targetOf(r)
 	if p != nil {
 		return p
 	}
-	timeout, p := q.timeout(a.opt.DefaultTimeout)
+	timeout, p := q.Timeout(a.opt.DefaultTimeout)
 	if p != nil {
 		return p
 	}
-	ctx, cancel := a.working(r.Context(), timeout)
+	ctx, cancel := a.timeouts.Working(r.Context(), timeout)
 	defer cancel()
 	all, err := a.deps.Explain.Explain(ctx, t.Bucket, t.Key)
 	if err != nil {
@@ -80,7 +81,7 @@ func (a *api) explain(w http.ResponseWriter, r *http.Request, q query) *problem 
 		}
 		doc.Replicas = append(doc.Replicas, rep)
 	}
-	return writeJSON(w, http.StatusOK, doc)
+	return web.WriteJSON(w, http.StatusOK, doc)
 }
 
 func (t target) held(h coordinator.Holding) *heldJSON {

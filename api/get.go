@@ -6,12 +6,13 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/ring"
 )
 
 // get answers GET and HEAD of a key. net/http leaves out the body of a HEAD.
-func (a *api) get(w http.ResponseWriter, r *http.Request, q query) *problem {
+func (a *api) get(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	t, p := a.targetOf(r)
 	if p != nil {
 		return p
@@ -42,18 +43,20 @@ func (a *api) get(w http.ResponseWriter, r *http.Request, q query) *problem {
 		s.headers(w.Header())
 		p := absent(s)
 		if f == asObject {
-			p.objectJSON = s.object()
+			o := s.object()
+			p.Extend("context", o.Context)
+			p.Extend("values", o.Values)
 		}
 		return p
 	}
 	plain := f == asItIs && len(s.Live) == 1
 	if plain && r.Header["Accept-Encoding"] != nil {
 		if _, coding := mediaOf(&s.Live[0]); !readable(r.Header, coding) {
-			return unreadable(coding).of(s)
+			return s.refuse(unreadable(coding))
 		}
 	}
 	if !cond.rules().Unchanged(s.View) {
-		return conditionFailed().of(s)
+		return s.refuse(conditionFailed())
 	}
 	if tag := s.Version + string(f); !cond.isNews(s, tag) {
 		if !cond.noneMatch.names(tag) {
@@ -73,8 +76,8 @@ func (a *api) get(w http.ResponseWriter, r *http.Request, q query) *problem {
 }
 
 // read does a checked read, of a single request or of a line of a batch.
-func (a *api) read(ctx context.Context, t target, c reading) (shown, *problem) {
-	ctx, cancel := a.working(ctx, c.timeout)
+func (a *api) read(ctx context.Context, t target, c reading) (shown, *web.Problem) {
+	ctx, cancel := a.timeouts.Working(ctx, c.timeout)
 	defer cancel()
 	c.Session, c.Trace = c.session.state(), traceOf(ctx)
 	res, err := a.deps.KV.Read(ctx, kv.Read{Target: t.Target, ReadOptions: c.ReadOptions})
@@ -92,9 +95,16 @@ func (a *api) seesPrimaries(t target) bool {
 	})
 }
 
-func absent(s shown) *problem {
+func absent(s shown) *web.Problem {
 	if s.Context.IsZero() {
-		return newProblem(http.StatusNotFound, "absent", "the key was never written")
+		return web.NewProblem(http.StatusNotFound, "absent", "the key was never written")
 	}
-	return newProblem(http.StatusNotFound, "absent", "the key was deleted, or has expired")
+	return web.NewProblem(http.StatusNotFound, "absent", "the key was deleted, or has expired")
+}
+
+// refuse adds to p what the read has shown of the key. It leaves out the context: with that, the client could overwrite values that
+// it has not seen.
+func (s shown) refuse(p *web.Problem) *web.Problem {
+	p.Acks, p.Siblings = acks(s.Acks, s.N), len(s.Live)
+	return p
 }

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -63,7 +64,7 @@ type Explainer interface {
 	Explain(ctx context.Context, bucket, key string) ([]coordinator.Explanation, error)
 }
 
-func (a *api) handoff(w http.ResponseWriter, _ *http.Request, _ query) *problem {
+func (a *api) handoff(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
 	type target struct {
 		Node      string  `json:"node"`
 		ID        string  `json:"id"`
@@ -90,20 +91,20 @@ func (a *api) handoff(w http.ResponseWriter, _ *http.Request, _ query) *problem 
 			Replayed: h.Replayed, LastError: h.LastError,
 		})
 	}
-	return writeJSON(w, http.StatusOK, doc)
+	return web.WriteJSON(w, http.StatusOK, doc)
 }
 
 // digest shows the digest of each partition that this node owns, by partition number.
-func (a *api) digest(w http.ResponseWriter, _ *http.Request, _ query) *problem {
+func (a *api) digest(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
 	digests, ready := a.deps.Healing.Digests()
 	if !ready {
-		return newProblem(http.StatusServiceUnavailable, "not-ready", "the digests are still being counted from the disk; ask again")
+		return web.NewProblem(http.StatusServiceUnavailable, "not-ready", "the digests are still being counted from the disk; ask again")
 	}
 	doc := make(map[string]string, len(digests))
 	for p, d := range digests {
 		doc[strconv.Itoa(p)] = hex.EncodeToString(d[:])
 	}
-	return writeJSON(w, http.StatusOK, doc)
+	return web.WriteJSON(w, http.StatusOK, doc)
 }
 
 // EndpointRepair asks another node to report its repair, or to start one. The request is a repairRequest and the answer a
@@ -156,18 +157,18 @@ func (a *api) repairNow() repairJSON {
 	}
 }
 
-func (a *api) repair(w http.ResponseWriter, r *http.Request, q query) *problem {
+func (a *api) repair(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	answer, p := a.repairAt(r.Context(), q, repairRequest{})
 	if p != nil {
 		return p
 	}
-	return writeJSON(w, http.StatusOK, answer.Repair)
+	return web.WriteJSON(w, http.StatusOK, answer.Repair)
 }
 
-func (a *api) startRepair(w http.ResponseWriter, r *http.Request, q query) *problem {
+func (a *api) startRepair(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	request := repairRequest{Start: true}
-	if _, given := q.get("partition"); given {
-		n, p := q.number("partition", 0, 0, a.deps.Cluster.Ring().Partitions()-1)
+	if _, given := q.Get("partition"); given {
+		n, p := q.Number("partition", 0, 0, a.deps.Cluster.Ring().Partitions()-1)
 		if p != nil {
 			return p
 		}
@@ -176,37 +177,37 @@ func (a *api) startRepair(w http.ResponseWriter, r *http.Request, q query) *prob
 	if _, p := a.repairAt(r.Context(), q, request); p != nil {
 		return p
 	}
-	progress := "/cluster/repair"
-	if node, given := q.get("node"); given {
+	progress := web.Link(r, "/cluster/repair")
+	if node, given := q.Get("node"); given {
 		progress += "?node=" + url.QueryEscape(node)
 	}
 	w.Header().Set("Location", progress)
-	return writeJSON(w, http.StatusAccepted, map[string]string{"repair": "running", "progress": progress})
+	return web.WriteJSON(w, http.StatusAccepted, map[string]string{"repair": "running", "progress": progress})
 }
 
 // repairAt sends a request to the node that the query names. Without a name, this node answers.
-func (a *api) repairAt(ctx context.Context, q query, request repairRequest) (answer repairAnswer, p *problem) {
-	node, given := q.get("node")
+func (a *api) repairAt(ctx context.Context, q web.Query, request repairRequest) (answer repairAnswer, p *web.Problem) {
+	node, given := q.Get("node")
 	if !given || node == a.deps.Name {
 		answer = a.repairHere(request)
 	} else {
 		members := a.deps.Cluster.Members()
 		i := slices.IndexFunc(members, func(m Member) bool { return m.Name == node })
 		if i < 0 {
-			return answer, badParameter("node", "no node is called "+shorten(node))
+			return answer, web.BadParameter("node", "no node is called "+web.Shorten(node))
 		}
 		ctx, cancel := context.WithTimeout(ctx, repairTimeout)
 		defer cancel()
-		body, err := a.deps.Peers.Call(ctx, members[i].ID, EndpointRepair, encodeJSON(request))
+		body, err := a.deps.Peers.Call(ctx, members[i].ID, EndpointRepair, web.EncodeJSON(request))
 		if err == nil {
 			err = json.Unmarshal(body, &answer)
 		}
 		if err != nil {
-			return answer, newProblem(http.StatusBadGateway, "member", node+" cannot be asked: "+err.Error())
+			return answer, web.NewProblem(http.StatusBadGateway, "member", node+" cannot be asked: "+err.Error())
 		}
 	}
 	if answer.Refused != "" {
-		return answer, newProblem(http.StatusConflict, "repair", answer.Refused)
+		return answer, web.NewProblem(http.StatusConflict, "repair", answer.Refused)
 	}
 	return answer, nil
 }
@@ -217,9 +218,9 @@ func (a *api) serveRepair(_ context.Context, _ ring.NodeID, body []byte) ([]byte
 		return nil, err
 	}
 	if err := a.deps.Cluster.Ready(); err != nil {
-		return encodeJSON(repairAnswer{Refused: err.Error()}), nil
+		return web.EncodeJSON(repairAnswer{Refused: err.Error()}), nil
 	}
-	return encodeJSON(a.repairHere(request)), nil
+	return web.EncodeJSON(a.repairHere(request)), nil
 }
 
 func (a *api) repairHere(request repairRequest) (answer repairAnswer) {

@@ -3,9 +3,11 @@ package api
 import (
 	"net/http"
 	"runtime"
+
+	"github.com/dunlindb/dunlin/api/web"
 )
 
-func (a *api) livez(w http.ResponseWriter, _ *http.Request, _ query) *problem {
+func (a *api) livez(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
 	return writeText(w, "ok\n")
 }
 
@@ -14,14 +16,14 @@ func (a *api) livez(w http.ResponseWriter, _ *http.Request, _ query) *problem {
 //
 // Health checks have no credentials, or forgotten ones, so they are answered whatever they give. Where credentials are required, only
 // with them the answer has reasons.
-func (a *api) readyz(w http.ResponseWriter, r *http.Request, _ query) *problem {
+func (a *api) readyz(w http.ResponseWriter, r *http.Request, _ web.Query) *web.Problem {
 	_, refusal := a.identify(r)
 	err := a.deps.Cluster.Ready()
 	switch known := refusal == nil || !a.required.Load(); {
 	case err != nil && !known:
 		return notReadyForStrangers()
 	case err != nil:
-		return newProblem(http.StatusServiceUnavailable, "not-ready", err.Error())
+		return web.NewProblem(http.StatusServiceUnavailable, "not-ready", err.Error())
 	case !known:
 		return writeText(w, "ok\n")
 	}
@@ -35,15 +37,15 @@ func (a *api) readyz(w http.ResponseWriter, r *http.Request, _ query) *problem {
 	return writeText(w, text)
 }
 
-func writeText(w http.ResponseWriter, text string) *problem {
+func writeText(w http.ResponseWriter, text string) *web.Problem {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	_, _ = w.Write([]byte(text)) // a client that has gone away needs no answer
 	return nil
 }
 
-func (a *api) version(w http.ResponseWriter, _ *http.Request, _ query) *problem {
-	return writeJSON(w, http.StatusOK, struct {
+func (a *api) version(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
+	return web.WriteJSON(w, http.StatusOK, struct {
 		Version string `json:"version"`
 		Go      string `json:"go"`
 		Node    string `json:"node"`

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -24,7 +25,7 @@ func TestPutGetDelete(t *testing.T) {
 	if got := res.Header().Get(headerNode); got != "n2" {
 		t.Errorf("Dunlin-Node %q, want the coordinator n2", got)
 	}
-	if got := res.Header().Get(headerAcks); got != "2/3" {
+	if got := res.Header().Get(web.HeaderAcks); got != "2/3" {
 		t.Errorf("Dunlin-Acks %q", got)
 	}
 	res = w.want(200, "GET", "/kv/b/k", "")
@@ -33,8 +34,8 @@ func TestPutGetDelete(t *testing.T) {
 		t.Errorf("GET: %q as %q", res.Body, h.Get("Content-Type"))
 	}
 	if h.Get(headerContext) != first || h.Get("ETag") == "" || h.Get("Last-Modified") != "Wed, 02 Jan 2030 03:04:05 GMT" ||
-		h.Get(headerNode) != "n1" || h.Get(headerAcks) != "2/3" || h.Get("X-Content-Type-Options") != "nosniff" ||
-		h.Get(headerDot) == "" || h.Get(headerSiblings) != "" || h.Get("Content-Length") != "5" {
+		h.Get(headerNode) != "n1" || h.Get(web.HeaderAcks) != "2/3" || h.Get("X-Content-Type-Options") != "nosniff" ||
+		h.Get(headerDot) == "" || h.Get(web.HeaderSiblings) != "" || h.Get("Content-Length") != "5" {
 		t.Errorf("GET: headers %v", h)
 	}
 	w.want(204, "DELETE", "/kv/b/k", "", headerContext, first)
@@ -53,11 +54,11 @@ func TestSiblings(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.put("/kv/b/k", "one", "Content-Type", "text/a")
 	res := w.want(204, "PUT", "/kv/b/k", "\xfftwo", "Content-Type", "text/b")
-	if got := res.Header().Get(headerSiblings); got != "2" {
+	if got := res.Header().Get(web.HeaderSiblings); got != "2" {
 		t.Errorf("PUT beside another: Dunlin-Siblings %q", got)
 	}
 	res = w.want(300, "GET", "/kv/b/k", "")
-	if got := res.Header().Get(headerSiblings); got != "2" {
+	if got := res.Header().Get(web.HeaderSiblings); got != "2" {
 		t.Errorf("GET: Dunlin-Siblings %q", got)
 	}
 	if got := readParts(t, res); got["text/a"] != "one" || got["text/b"] != "\xfftwo" || len(got) != 2 {
@@ -92,8 +93,8 @@ func TestSiblings(t *testing.T) {
 		t.Errorf("JSON was refused, and came as %s", got.Header().Get("Content-Type"))
 	}
 	w.put("/kv/b/k", "both", headerContext, doc.Context)
-	if got := w.want(200, "GET", "/kv/b/k", ""); got.Body.String() != "both" || got.Header().Get(headerSiblings) != "" {
-		t.Errorf("after reconciling: %q, siblings %q", got.Body, got.Header().Get(headerSiblings))
+	if got := w.want(200, "GET", "/kv/b/k", ""); got.Body.String() != "both" || got.Header().Get(web.HeaderSiblings) != "" {
+		t.Errorf("after reconciling: %q, siblings %q", got.Body, got.Header().Get(web.HeaderSiblings))
 	}
 }
 
@@ -134,8 +135,8 @@ func TestTombstoneBesideValues(t *testing.T) {
 	}
 	w.put("/kv/b/k", "third", "Content-Type", "text/t")
 	res := w.want(300, "GET", "/kv/b/k", "")
-	if res.Header().Get(headerSiblings) != "2" {
-		t.Errorf("Dunlin-Siblings %q counts more than live ones", res.Header().Get(headerSiblings))
+	if res.Header().Get(web.HeaderSiblings) != "2" {
+		t.Errorf("Dunlin-Siblings %q counts more than live ones", res.Header().Get(web.HeaderSiblings))
 	}
 	if got := readParts(t, res); len(got) != 3 || got["true"] != "" || got["text/s"] != "survivor" {
 		t.Errorf("parts %q", got)
@@ -259,12 +260,12 @@ func TestContexts(t *testing.T) {
 	}
 }
 
-func problemOf(t testing.TB, res *httptest.ResponseRecorder) problem {
+func problemOf(t testing.TB, res *httptest.ResponseRecorder) web.Problem {
 	t.Helper()
 	if got := res.Header().Get("Content-Type"); got != "application/problem+json" {
 		t.Fatalf("%d came as %q: %s", res.Code, got, res.Body)
 	}
-	var p problem
+	var p web.Problem
 	if err := json.Unmarshal(res.Body.Bytes(), &p); err != nil {
 		t.Fatal(err)
 	}
@@ -320,7 +321,7 @@ func TestIdempotency(t *testing.T) {
 	const key = headerIdempotency
 	w.put("/kv/b/k", "v", key, "one")
 	res := w.want(204, "PUT", "/kv/b/k", "v", key, "one")
-	if res.Header().Get(headerRepeated) != "true" || res.Header().Get(headerSiblings) != "" {
+	if res.Header().Get(headerRepeated) != "true" || res.Header().Get(web.HeaderSiblings) != "" {
 		t.Errorf("repeated: headers %v", res.Header())
 	}
 	p := problemOf(t, w.want(422, "PUT", "/kv/b/k", "another", key, "one"))

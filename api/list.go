@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"unicode/utf8"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/kv"
 )
 
@@ -18,12 +19,12 @@ type page struct {
 	next    string
 }
 
-func (a *api) list(w http.ResponseWriter, r *http.Request, q query) *problem {
+func (a *api) list(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	l, p := a.listingOf(r, q)
 	if p != nil {
 		return p
 	}
-	ctx, cancel := a.working(r.Context(), l.Timeout)
+	ctx, cancel := a.timeouts.Working(r.Context(), l.Timeout)
 	defer cancel()
 	found, err := a.deps.KV.List(ctx, l)
 	if err != nil {
@@ -44,21 +45,21 @@ func (a *api) list(w http.ResponseWriter, r *http.Request, q query) *problem {
 	if pg.next != "" {
 		next := url.Values{}
 		for _, p := range q {
-			next.Set(p.name, p.value)
+			next.Set(p.Name, p.Value)
 		}
 		next.Set("after", pg.next)
-		h.Set("Link", "</kv/"+l.Bucket+"?"+next.Encode()+`>; rel="next"`)
+		h.Set("Link", "<"+web.Link(r, "/kv/"+l.Bucket)+"?"+next.Encode()+`>; rel="next"`)
 	}
-	if accepts(r, ndjson) {
-		h.Set("Content-Type", ndjson)
-		send(w, http.StatusOK, pg.lines())
+	if accepts(r, web.NDJSON) {
+		h.Set("Content-Type", web.NDJSON)
+		web.Send(w, http.StatusOK, pg.lines())
 		return nil
 	}
-	return writeJSON(w, http.StatusOK, pg.document())
+	return web.WriteJSON(w, http.StatusOK, pg.document())
 }
 
-func (a *api) listingOf(r *http.Request, q query) (l kv.Listing, p *problem) {
-	bucket, p := bucketOf(r)
+func (a *api) listingOf(r *http.Request, q web.Query) (l kv.Listing, p *web.Problem) {
+	bucket, p := web.BucketOf(r)
 	if p != nil {
 		return l, p
 	}
@@ -66,7 +67,7 @@ func (a *api) listingOf(r *http.Request, q query) (l kv.Listing, p *problem) {
 	if p != nil {
 		return l, p
 	}
-	if p = q.untraced(); p != nil {
+	if p = untraced(q); p != nil {
 		return l, p
 	}
 	c, p := a.reading(q, t.Props, t.replicas)
@@ -78,16 +79,16 @@ func (a *api) listingOf(r *http.Request, q query) (l kv.Listing, p *problem) {
 		return l, p
 	}
 	c.Session = s.state()
-	l = kv.Listing{Target: t.Target, ReadOptions: c.ReadOptions, N: t.n, Prefix: q.value("prefix"), After: q.value("after"), Timeout: c.timeout}
-	if l.Limit, p = q.number("limit", defaultLimit, 1, MaxLimit); p != nil {
+	l = kv.Listing{Target: t.Target, ReadOptions: c.ReadOptions, N: t.n, Prefix: q.Value("prefix"), After: q.Value("after"), Timeout: c.timeout}
+	if l.Limit, p = q.Number("limit", defaultLimit, 1, MaxLimit); p != nil {
 		return l, p
 	}
-	if l.Values, p = q.boolean("values", false); p != nil {
+	if l.Values, p = q.Boolean("values", false); p != nil {
 		return l, p
 	}
 	for _, name := range []string{"prefix", "after"} {
-		if len(q.value(name)) > MaxKey {
-			return l, badParameter(name, name+" is longer than a key can be")
+		if len(q.Value(name)) > MaxKey {
+			return l, web.BadParameter(name, name+" is longer than a key can be")
 		}
 	}
 	return l, nil
@@ -136,11 +137,11 @@ func (pg page) lines() []byte {
 		if pg.entries != nil {
 			line = pg.entries[i]
 		}
-		out = append(out, jsonLine(line)...)
+		out = append(out, web.JSONLine(line)...)
 	}
 	if pg.next != "" {
 		next := textOfKey(pg.next)
-		out = append(out, jsonLine(struct {
+		out = append(out, web.JSONLine(struct {
 			Next         string `json:"next"`
 			NextEncoding string `json:"next_encoding,omitempty"`
 		}{next.Key, next.KeyEncoding})...)
@@ -161,7 +162,7 @@ type resultJSON struct {
 	Acks         string        `json:"acks,omitempty"`
 	Repeated     bool          `json:"repeated,omitempty"`
 	Degraded     bool          `json:"degraded,omitempty"` // as headerDegraded
-	Problem      *problem      `json:"problem,omitempty"`
+	Problem      *web.Problem  `json:"problem,omitempty"`
 }
 
 func (r *resultJSON) setKey(key string) {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/kv"
 )
@@ -94,7 +95,7 @@ func TestListLines(t *testing.T) {
 	}
 	lines := func(target string) (out []string) {
 		res := w.want(200, "GET", target, "", "Accept", "application/x-ndjson")
-		if got := res.Header().Get("Content-Type"); got != ndjson {
+		if got := res.Header().Get("Content-Type"); got != web.NDJSON {
 			t.Fatalf("came as %s", got)
 		}
 		for s := bufio.NewScanner(res.Body); s.Scan(); {

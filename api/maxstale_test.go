@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -33,7 +34,7 @@ func TestMaxStalenessChoosesR(t *testing.T) {
 			if behind {
 				m.Behind = []ring.NodeID{otherID}
 			}
-			return encodeJSON(m), nil
+			return web.EncodeJSON(m), nil
 		}
 		w.want(204, "PUT", "/kv/b/k", "v")
 		chosen := func(want, within string) {
@@ -68,7 +69,7 @@ func TestForecastNeedsSamples(t *testing.T) {
 		t.Errorf("foreseen without a member: %v", f.curves)
 	}
 	w.peers.deaf[otherID] = false
-	w.peers.answer = func(context.Context, string, []byte) ([]byte, error) { return encodeJSON(measured{}), nil }
+	w.peers.answer = func(context.Context, string, []byte) ([]byte, error) { return web.EncodeJSON(measured{}), nil }
 	if f := w.handler.api.foresee(); len(f.curves[3]) != 1 {
 		t.Errorf("%v", f.curves)
 	}
@@ -82,7 +83,7 @@ func TestForecastNeedsSamples(t *testing.T) {
 func TestForecastNeedsWritesThatThisNodeGot(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.handler.api.deps.Healing = noHints{}
-	w.peers.answer = func(context.Context, string, []byte) ([]byte, error) { return encodeJSON(measured{}), nil }
+	w.peers.answer = func(context.Context, string, []byte) ([]byte, error) { return web.EncodeJSON(measured{}), nil }
 	w.measured.Writes = sampledWrites(otherID, thirdID, 200)
 	for i := range w.measured.Writes {
 		w.measured.Writes[i].Replicas[0].Down = true
@@ -99,7 +100,7 @@ func TestMaxStalenessTakesAQuorumAfterAPause(t *testing.T) {
 		w := newWorld(t, Options{})
 		w.handler.api.deps.Healing = noHints{}
 		w.measured.Writes = sampledWrites(otherID, selfID, 200)
-		w.peers.answer = func(context.Context, string, []byte) ([]byte, error) { return encodeJSON(measured{}), nil }
+		w.peers.answer = func(context.Context, string, []byte) ([]byte, error) { return web.EncodeJSON(measured{}), nil }
 		w.handler.api.forecast.Store(w.handler.api.foresee())
 		if got := w.handler.api.cheapest(time.Minute, 3); got.Count != 1 {
 			t.Fatalf("r=%d: the test shows nothing", got.Count)
@@ -120,7 +121,7 @@ func TestMaxStalenessTakesAQuorumWhileAPrimaryIsNotAlive(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.handler.api.deps.Healing = noHints{}
 	w.measured.Writes = sampledWrites(selfID, otherID, 200)
-	w.peers.answer = func(context.Context, string, []byte) ([]byte, error) { return encodeJSON(measured{}), nil }
+	w.peers.answer = func(context.Context, string, []byte) ([]byte, error) { return web.EncodeJSON(measured{}), nil }
 	w.handler.api.forecast.Store(w.handler.api.foresee())
 	w.put("/kv/b/k", "v")
 	for _, alive := range []bool{true, false} {
@@ -141,7 +142,7 @@ func TestMaxStalenessTakesAQuorumWhileANodeIsBehind(t *testing.T) {
 	healing := &returned{}
 	w.handler.api.deps.Healing = healing
 	w.measured.Writes = sampledWrites(otherID, selfID, 200)
-	w.peers.answer = func(context.Context, string, []byte) ([]byte, error) { return encodeJSON(measured{}), nil }
+	w.peers.answer = func(context.Context, string, []byte) ([]byte, error) { return web.EncodeJSON(measured{}), nil }
 	w.handler.api.forecast.Store(w.handler.api.foresee())
 	for _, behind := range []bool{false, true} {
 		if healing.behind = nil; behind {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/ring"
@@ -60,17 +61,17 @@ type Transfers struct {
 }
 
 // changeOf reads a change's parameters.
-func changeOf(action, node string, q query) (MemberChange, *problem) {
+func changeOf(action, node string, q web.Query) (MemberChange, *web.Problem) {
 	c := MemberChange{Action: action, Node: node}
-	var p *problem
-	if c.Weight, p = q.number("weight", 0, 1, ring.MaxWeight); p != nil {
+	var p *web.Problem
+	if c.Weight, p = q.Number("weight", 0, 1, ring.MaxWeight); p != nil {
 		return c, p
 	}
-	if zone, given := q.get("zone"); given {
+	if zone, given := q.Get("zone"); given {
 		c.Zone = &zone
 	}
 	if action == "update" && c.Weight == 0 && c.Zone == nil {
-		return c, badParameter("weight", "give a weight, a zone, or both, such as ?weight=2")
+		return c, web.BadParameter("weight", "give a weight, a zone, or both, such as ?weight=2")
 	}
 	return c, nil
 }
@@ -78,43 +79,43 @@ func changeOf(action, node string, q query) (MemberChange, *problem) {
 var planActions = []string{"join", "leave", "remove", "replace", "update", "cancel", "bucket"}
 
 // planned reads the change that a plan is asked for.
-func planned(q query) (MemberChange, *problem) {
-	action := q.value("action")
+func planned(q web.Query) (MemberChange, *web.Problem) {
+	action := q.Value("action")
 	switch {
 	case !slices.Contains(planActions, action):
-		return MemberChange{}, badParameter("action", "action="+shorten(action)+"; use join, leave, remove, replace, update, cancel or bucket")
+		return MemberChange{}, web.BadParameter("action", "action="+web.Shorten(action)+"; use join, leave, remove, replace, update, cancel or bucket")
 	case action == "bucket":
 		return plannedBucket(q)
-	case q.value("bucket") != "" || q.value("n") != "":
-		return MemberChange{}, badParameter("bucket", "bucket and n are for action=bucket")
-	case q.value("node") == "" && action != "cancel":
-		return MemberChange{}, badParameter("node", "node is missing: the name of the node that the plan is about")
+	case q.Value("bucket") != "" || q.Value("n") != "":
+		return MemberChange{}, web.BadParameter("bucket", "bucket and n are for action=bucket")
+	case q.Value("node") == "" && action != "cancel":
+		return MemberChange{}, web.BadParameter("node", "node is missing: the name of the node that the plan is about")
 	}
-	c, p := changeOf(action, q.value("node"), q)
+	c, p := changeOf(action, q.Value("node"), q)
 	if p != nil {
 		return c, p
 	}
-	if c.Force, p = q.boolean("force", false); p == nil && c.Force && c.Action != "remove" {
-		p = badParameter("force", "force is for remove")
+	if c.Force, p = q.Boolean("force", false); p == nil && c.Force && c.Action != "remove" {
+		p = web.BadParameter("force", "force is for remove")
 	}
 	return c, p
 }
 
 // plannedBucket reads the change for a plan of a bucket's new n. If n is not given, the bucket gets the cluster's n.
-func plannedBucket(q query) (MemberChange, *problem) {
+func plannedBucket(q web.Query) (MemberChange, *web.Problem) {
 	for _, other := range []string{"node", "force", "weight", "zone"} {
-		if _, given := q.get(other); given {
-			return MemberChange{}, badParameter(other, other+" is not for action=bucket")
+		if _, given := q.Get(other); given {
+			return MemberChange{}, web.BadParameter(other, other+" is not for action=bucket")
 		}
 	}
-	if p := checkBucket(q.value("bucket")); p != nil {
+	if p := web.CheckBucket(q.Value("bucket")); p != nil {
 		return MemberChange{}, p
 	}
-	n, p := q.number("n", 0, 1, maxN)
-	return MemberChange{Action: "bucket", Bucket: q.value("bucket"), N: n}, p
+	n, p := q.Number("n", 0, 1, maxN)
+	return MemberChange{Action: "bucket", Bucket: q.Value("bucket"), N: n}, p
 }
 
-func (a *api) plan(w http.ResponseWriter, r *http.Request, q query) *problem {
+func (a *api) plan(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	c, p := planned(q)
 	if p != nil {
 		return p
@@ -126,19 +127,19 @@ func (a *api) plan(w http.ResponseWriter, r *http.Request, q query) *problem {
 	// An empty list is [], not null.
 	plan.AtRisk, plan.Lost = append([]int{}, plan.AtRisk...), append([]int{}, plan.Lost...)
 	plan.Costs, plan.Nodes = append([]string{}, plan.Costs...), append([]client.PlanShare{}, plan.Nodes...)
-	return writeJSON(w, http.StatusOK, plan)
+	return web.WriteJSON(w, http.StatusOK, plan)
 }
 
 // change returns the handler of one action.
 func change(action string) handler {
-	return func(a *api, w http.ResponseWriter, r *http.Request, q query) *problem {
-		timeout, p := q.timeout(15 * time.Second)
+	return func(a *api, w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+		timeout, p := q.Timeout(15 * time.Second)
 		if p != nil {
 			return p
 		}
 		node, err := url.PathUnescape(r.PathValue("node"))
 		if err != nil {
-			return badParameter("node", "the path cannot be read: "+err.Error())
+			return web.BadParameter("node", "the path cannot be read: "+err.Error())
 		}
 		if node == "" && action == "leave" {
 			node = a.deps.Self.String()
@@ -156,20 +157,21 @@ func change(action string) handler {
 		if err != nil {
 			return changeProblem(err)
 		}
-		w.Header().Set("Location", "/cluster/transfers")
-		return writeJSON(w, http.StatusAccepted, struct {
+		progress := web.Link(r, "/cluster/transfers")
+		w.Header().Set("Location", progress)
+		return web.WriteJSON(w, http.StatusAccepted, struct {
 			Epoch    uint64 `json:"epoch"`
 			Progress string `json:"progress"`
-		}{epoch, "/cluster/transfers"})
+		}{epoch, progress})
 	}
 }
 
 // checkForced allows a forced removal only if the operator has seen the plan: at_risk must be the number of partitions at risk in it.
-func (a *api) checkForced(ctx context.Context, q query, c *MemberChange) (p *problem) {
-	if c.Force, p = q.boolean("force", false); p != nil || !c.Force {
+func (a *api) checkForced(ctx context.Context, q web.Query, c *MemberChange) (p *web.Problem) {
+	if c.Force, p = q.Boolean("force", false); p != nil || !c.Force {
 		return p
 	}
-	said, p := q.number("at_risk", -1, 0, ring.MaxNumbered)
+	said, p := q.Number("at_risk", -1, 0, ring.MaxNumbered)
 	if p != nil {
 		return p
 	}
@@ -178,26 +180,26 @@ func (a *api) checkForced(ctx context.Context, q query, c *MemberChange) (p *pro
 		return changeProblem(err)
 	}
 	if said != len(plan.AtRisk) {
-		return newProblem(http.StatusConflict, "membership", fmt.Sprintf("a forced removal loses data: of %d partitions fewer replicas are left than a quorum, of %d none. Look at /cluster/plan?action=remove&node=%s&force=true, and go on with at_risk=%d",
-			len(plan.AtRisk), len(plan.Lost), c.Node, len(plan.AtRisk))).about("at_risk")
+		return web.NewProblem(http.StatusConflict, "membership", fmt.Sprintf("a forced removal loses data: of %d partitions fewer replicas are left than a quorum, of %d none. Look at /cluster/plan?action=remove&node=%s&force=true, and go on with at_risk=%d",
+			len(plan.AtRisk), len(plan.Lost), c.Node, len(plan.AtRisk))).About("at_risk")
 	}
 	return nil
 }
 
-func changeProblem(err error) *problem {
+func changeProblem(err error) *web.Problem {
 	switch {
 	case errors.Is(err, ErrChangeInvalid):
-		return newProblem(http.StatusBadRequest, "membership", err.Error())
+		return web.NewProblem(http.StatusBadRequest, "membership", err.Error())
 	case errors.Is(err, ErrChangeConflict):
-		return newProblem(http.StatusConflict, "membership", err.Error())
+		return web.NewProblem(http.StatusConflict, "membership", err.Error())
 	}
-	p := newProblem(http.StatusServiceUnavailable, "membership", err.Error())
+	p := web.NewProblem(http.StatusServiceUnavailable, "membership", err.Error())
 	p.Outcome = coordinator.Indeterminate // it may have been decided
 	return p
 }
 
-func (a *api) transfers(w http.ResponseWriter, _ *http.Request, _ query) *problem {
-	return writeJSON(w, http.StatusOK, a.transfersNow())
+func (a *api) transfers(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
+	return web.WriteJSON(w, http.StatusOK, a.transfersNow())
 }
 
 func (a *api) transfersNow() client.Transfers {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/admission"
 )
 
@@ -67,7 +68,7 @@ func newMetrics(reg *prometheus.Registry, q *admission.Queue) (*metrics, error) 
 	return m, nil
 }
 
-func (a *api) showMetrics(w http.ResponseWriter, r *http.Request, _ query) *problem {
+func (a *api) showMetrics(w http.ResponseWriter, r *http.Request, _ web.Query) *web.Problem {
 	a.exporter.ServeHTTP(w, r)
 	return nil
 }

@@ -8,21 +8,19 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 )
 
 // Headers that only Dunlin has.
 const (
 	headerContext      = "Dunlin-Context"
-	headerSiblings     = "Dunlin-Siblings"
 	headerNode         = "Dunlin-Node"
 	headerR            = "Dunlin-R"
-	headerAcks         = "Dunlin-Acks"
 	headerDot          = "Dunlin-Dot"
 	headerDeleted      = "Dunlin-Deleted"
 	headerPrecondition = "Dunlin-Precondition"
 	headerRepeated     = "Dunlin-Repeated"
-	headerMissing      = "Dunlin-Missing"
 )
 
 // Common headers that every answer has.
@@ -92,16 +90,16 @@ func (a *api) outermost(next http.Handler) http.Handler {
 			if writes(r.Method) {
 				p.Outcome = coordinator.Indeterminate
 			}
-			p.write(rec)
+			p.Write(rec)
 		}()
 		next.ServeHTTP(rec, r)
 	})
 }
 
 // panicked logs a panic from the function that recovered it, and returns the answer.
-func (a *api) panicked(what string, v any, about ...any) *problem {
+func (a *api) panicked(what string, v any, about ...any) *web.Problem {
 	a.log.Error(what, append(about, "err", v, "stack", string(debug.Stack()))...)
-	return newProblem(http.StatusInternalServerError, "internal", "this node failed; its log says how")
+	return web.NewProblem(http.StatusInternalServerError, "internal", "this node failed; its log says how")
 }
 
 func writes(method string) bool {
@@ -127,25 +125,25 @@ func (a *api) serve(path string, methods map[string]*route) http.Handler {
 				a.audit(rt, rec.sender, r, code)
 			}
 		}()
-		var p *problem
+		var p *web.Problem
 		switch {
 		case methods == nil:
-			p = newProblem(http.StatusNotFound, "not-found", "no such path; a key is at /kv/{bucket}/{key}")
+			p = web.NewProblem(http.StatusNotFound, "not-found", "no such path; a key is at /kv/{bucket}/{key}")
 		case rt == nil:
 			allow := allowed(methods)
 			rec.Header().Set("Allow", allow)
-			p = newProblem(http.StatusMethodNotAllowed, "method", r.Method+" is not allowed here; use "+allow)
+			p = web.NewProblem(http.StatusMethodNotAllowed, "method", r.Method+" is not allowed here; use "+allow)
 		default:
 			p = a.admit(rt, rec, r)
 		}
 		if p != nil {
 			if writes(r.Method) {
-				p.nothingStored()
+				p.NothingStored()
 			}
-			p.write(rec)
+			p.Write(rec)
 		}
 		code = rec.code
-		if p != nil && p.gone {
+		if p != nil && p.Gone {
 			code = statusGone
 		}
 	})

@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 )
 
 // operate does one operation of the batch r. It recovers from panics, since operations run outside of the handler's goroutine.
-func (a *api) operate(r *http.Request, o operation, q query) (res resultJSON) {
+func (a *api) operate(r *http.Request, o operation, q web.Query) (res resultJSON) {
 	defer func() {
 		if v := recover(); v != nil {
 			p := a.panicked("an operation of a batch panicked", v, "op", o.op)
@@ -28,7 +29,7 @@ func (a *api) operate(r *http.Request, o operation, q query) (res resultJSON) {
 	}
 	if o.op == "get" {
 		if o.value != nil {
-			return failed(badParameter("value", "a get has no value"))
+			return failed(web.BadParameter("value", "a get has no value"))
 		}
 		return a.operateGet(r.Context(), t, q)
 	}
@@ -39,7 +40,7 @@ func (a *api) operate(r *http.Request, o operation, q query) (res resultJSON) {
 	return a.operateWrite(r.Context(), wr)
 }
 
-func (a *api) operateGet(ctx context.Context, t target, q query) resultJSON {
+func (a *api) operateGet(ctx context.Context, t target, q web.Query) resultJSON {
 	c, p := a.reading(q, t.Props, t.replicas)
 	if p != nil {
 		return failed(p)
@@ -65,8 +66,8 @@ func (a *api) operateWrite(ctx context.Context, wr write) resultJSON {
 	out, p := a.write(ctx, wr)
 	if p != nil {
 		res := failed(p)
-		if p.siblings > 1 {
-			res.SiblingCount = p.siblings
+		if p.Siblings > 1 {
+			res.SiblingCount = p.Siblings
 		}
 		return res
 	}
@@ -84,7 +85,7 @@ func (a *api) operateWrite(ctx context.Context, wr write) resultJSON {
 }
 
 // writeOfOperation makes a checked write of a line.
-func (a *api) writeOfOperation(o operation, t target, q query) (wr write, p *problem) {
+func (a *api) writeOfOperation(o operation, t target, q web.Query) (wr write, p *web.Problem) {
 	if wr, p = a.newWrite(t, q); p != nil {
 		return wr, p
 	}
@@ -102,10 +103,10 @@ func (a *api) writeOfOperation(o operation, t target, q query) (wr write, p *pro
 	}
 	if wr.Delete {
 		if o.value != nil {
-			return wr, badParameter("value", "a delete has no value")
+			return wr, web.BadParameter("value", "a delete has no value")
 		}
 		if o.expires != nil {
-			return wr, badParameter("expires", "a delete does not expire")
+			return wr, web.BadParameter("expires", "a delete does not expire")
 		}
 		return wr, nil
 	}
@@ -115,14 +116,14 @@ func (a *api) writeOfOperation(o operation, t target, q query) (wr write, p *pro
 		}
 	}
 	if o.value == nil {
-		return wr, badParameter("value", "a put has a value, which may be empty")
+		return wr, web.BadParameter("value", "a put has a value, which may be empty")
 	}
 	value, p := decodeText("value", *o.value, o.encoding)
 	if p != nil {
 		return wr, p
 	}
 	if len(value) > a.opt.MaxValue {
-		return wr, newProblem(http.StatusRequestEntityTooLarge, "too-large", fmt.Sprintf("a value may have up to %d bytes", a.opt.MaxValue))
+		return wr, web.NewProblem(http.StatusRequestEntityTooLarge, "too-large", fmt.Sprintf("a value may have up to %d bytes", a.opt.MaxValue))
 	}
 	wr.Value = value
 	wr.ContentType, p = contentType(o.contentType, o.coding, value)

@@ -17,6 +17,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 )
 
@@ -35,13 +36,13 @@ type operation struct {
 }
 
 // parseOperation reads a line and checks what is the same for all operations.
-func parseOperation(line []byte) (o operation, p *problem) {
+func parseOperation(line []byte) (o operation, p *web.Problem) {
 	// The JSON decoder replaces what is no text; a store must not.
 	if !utf8.Valid(line) {
-		return o, badRequest("the line is not UTF-8; use the encoding base64 for other bytes")
+		return o, web.BadRequest("the line is not UTF-8; use the encoding base64 for other bytes")
 	}
 	if loneSurrogate(line) {
-		return o, badRequest(`the line escapes half a character (a lone surrogate); use the encoding base64 for other than text`)
+		return o, web.BadRequest(`the line escapes half a character (a lone surrogate); use the encoding base64 for other than text`)
 	}
 	var key, keyEncoding, coding string
 	fields := map[string]any{ // null leaves a string empty, and a pointer nil
@@ -49,18 +50,18 @@ func parseOperation(line []byte) (o operation, p *problem) {
 		"content_type": &o.contentType, "content_encoding": &coding, "expires": &o.expires, "context": &o.context, "idempotency_key": &o.idempotency,
 	}
 	seen := map[string]bool{}
-	p = parseObject("the line", line, func(name string, value json.RawMessage) *problem {
+	p = web.ParseObject("the line", line, func(name string, value json.RawMessage) *web.Problem {
 		field, known := fields[name]
 		switch {
 		case !known:
-			return badParameter(shorten(name), fmt.Sprintf("unknown field %q of an operation; there are %s", shorten(name),
+			return web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown field %q of an operation; there are %s", web.Shorten(name),
 				strings.Join(slices.Sorted(maps.Keys(fields)), ", ")))
 		case seen[name]:
-			return badParameter(name, "field "+name+" is given twice")
+			return web.BadParameter(name, "field "+name+" is given twice")
 		}
 		seen[name] = true
 		if json.Unmarshal(value, field) != nil {
-			return badParameter(name, name+` is not a string; write it in quotes, and JSON as text: "{\"a\":1}"`)
+			return web.BadParameter(name, name+` is not a string; write it in quotes, and JSON as text: "{\"a\":1}"`)
 		}
 		return nil
 	})
@@ -72,7 +73,7 @@ func parseOperation(line []byte) (o operation, p *problem) {
 		return o, p
 	}
 	if o.coding, p = parseCodings(coding); p != nil {
-		return o, p.about("content_encoding")
+		return o, p.About("content_encoding")
 	}
 	return o, o.check(key, keyEncoding)
 }
@@ -85,13 +86,13 @@ func (o operation) needs() access.Right {
 	return access.Write
 }
 
-func (o *operation) check(key, keyEncoding string) *problem {
+func (o *operation) check(key, keyEncoding string) *web.Problem {
 	switch o.op {
 	case "put", "get", "delete":
 	default:
-		return badParameter("op", fmt.Sprintf("op=%q; use put, get or delete", shorten(o.op)))
+		return web.BadParameter("op", fmt.Sprintf("op=%q; use put, get or delete", web.Shorten(o.op)))
 	}
-	if p := checkBucket(o.bucket); p != nil {
+	if p := web.CheckBucket(o.bucket); p != nil {
 		return p
 	}
 	b, p := decodeText("key", key, keyEncoding)
@@ -137,18 +138,18 @@ func escaped(b []byte) rune {
 }
 
 // decodeText reads bytes as JSON holds them.
-func decodeText(name, s, encoding string) ([]byte, *problem) {
+func decodeText(name, s, encoding string) ([]byte, *web.Problem) {
 	switch encoding {
 	case "", "utf-8":
 		return []byte(s), nil
 	case "base64":
 		b, err := base64.StdEncoding.DecodeString(s)
 		if err != nil {
-			return nil, badParameter(name, name+" is no base64: "+err.Error())
+			return nil, web.BadParameter(name, name+" is no base64: "+err.Error())
 		}
 		return b, nil
 	}
-	return nil, badParameter("encoding", fmt.Sprintf("encoding=%q; use utf-8 or base64", shorten(encoding)))
+	return nil, web.BadParameter("encoding", fmt.Sprintf("encoding=%q; use utf-8 or base64", web.Shorten(encoding)))
 }
 
 // lineTooLong says that a line was skipped.

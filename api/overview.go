@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -58,13 +59,13 @@ func (h *Handler) Handlers() map[string]func(context.Context, ring.NodeID, []byt
 }
 
 func (a *api) serveReport(context.Context, ring.NodeID, []byte) ([]byte, error) {
-	return encodeJSON(a.report()), nil
+	return web.EncodeJSON(a.report()), nil
 }
 
 // overview asks all members at once. Requests that arrive while it asks share its answer, so many requests cost no more than one.
-func (a *api) overview(w http.ResponseWriter, _ *http.Request, _ query) *problem {
+func (a *api) overview(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
 	doc, _, _ := a.overviews.Do("", func() (any, error) { return a.askAll(), nil })
-	return writeJSON(w, http.StatusOK, doc)
+	return web.WriteJSON(w, http.StatusOK, doc)
 }
 
 func (a *api) askAll() overviewJSON {

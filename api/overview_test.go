@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/dunlindb/dunlin/api/web"
 )
 
 func (w *world) overview() overviewJSON {
@@ -57,7 +59,7 @@ func TestOverviewOfAMemberThatAnswersOnlyClients(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		rw.Header().Set(headerNode, "n2")
 		if r.URL.Path != "/readyz" || joining.Load() {
-			newProblem(http.StatusServiceUnavailable, "not-ready", "not ready: joining").write(rw)
+			web.NewProblem(http.StatusServiceUnavailable, "not-ready", "not ready: joining").Write(rw)
 		}
 	}))
 	defer server.Close()

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/buckets"
 )
@@ -125,7 +126,7 @@ func TestDurabilityOS(t *testing.T) {
 func TestOptions(t *testing.T) {
 	for name, opt := range map[string]Options{
 		"R": {R: "many"}, "W": {W: "0"}, "Durability": {Durability: "paper"},
-		"DefaultTimeout": {DefaultTimeout: MaxTimeout + 1}, "negative": {MaxValue: -1},
+		"DefaultTimeout": {DefaultTimeout: web.MaxTimeout + 1}, "negative": {MaxValue: -1},
 	} {
 		if _, err := New(Deps{}, opt); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", name, err)
@@ -143,7 +144,7 @@ func FuzzQuery(f *testing.F) {
 	}
 	a := &api{opt: Options{}.withDefaults()}
 	f.Fuzz(func(t *testing.T, raw string) {
-		q, p := parseQuery(raw, batchParams)
+		q, p := web.ParseQuery(raw, batchParams)
 		if p != nil {
 			if p.Status < 400 || p.Detail == "" {
 				t.Fatalf("problem %+v", p)
@@ -154,12 +155,12 @@ func FuzzQuery(f *testing.F) {
 			t.Fatalf("%q: %d parameters, of which %d were read", raw, len(given), len(q))
 		}
 		if c, p := a.writing(q, buckets.Properties{}, replicas{3, 3}); p == nil {
-			if c.W.Count < 1 || c.W.Count > 3 || c.DW < 0 && c.DW != coordinator.AsW || c.DW > c.W.Count || c.PW < 0 || c.PW > 3 || c.timeout <= 0 || c.timeout > MaxTimeout || c.TTL < 0 || c.TTL > buckets.MaxTTL {
+			if c.W.Count < 1 || c.W.Count > 3 || c.DW < 0 && c.DW != coordinator.AsW || c.DW > c.W.Count || c.PW < 0 || c.PW > 3 || c.timeout <= 0 || c.timeout > web.MaxTimeout || c.TTL < 0 || c.TTL > buckets.MaxTTL {
 				t.Fatalf("%q gave %+v", raw, c)
 			}
 		}
 		if c, p := a.reading(q, buckets.Properties{}, replicas{3, 3}); p == nil {
-			if c.R.Count < 1 || c.R.Count > 3 || c.PR < 0 || c.PR > 3 || c.timeout < time.Millisecond || c.timeout > MaxTimeout {
+			if c.R.Count < 1 || c.R.Count > 3 || c.PR < 0 || c.PR > 3 || c.timeout < time.Millisecond || c.timeout > web.MaxTimeout {
 				t.Fatalf("%q gave %+v", raw, c)
 			}
 		}

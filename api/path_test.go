@@ -104,3 +104,20 @@ func TestKeyLengths(t *testing.T) {
 		w.want(map[int]int{204: 200, 400: 400}[want], "GET", fmt.Sprintf("/kv/b/%s", strings.Repeat("k", n)), "")
 	}
 }
+
+func TestLinksKeepTheProxysPrefix(t *testing.T) {
+	w := newWorld(t, Options{})
+	w.put("/kv/b/k", "v")
+	for _, c := range []struct{ method, target, body, field, begins string }{
+		{"POST", "/kv/b", "v", "Location", "/store/kv/b/"},
+		{"GET", "/kv/b?limit=1", "", "Link", "</store/kv/b?after="},
+		{"PUT", "/buckets/b", `{"n":2}`, "Location", "/store/cluster/transfers"},
+		{"POST", "/cluster/leave/n2", "", "Location", "/store/cluster/transfers"},
+		{"POST", "/cluster/repair", "", "Location", "/store/cluster/repair"},
+	} {
+		res := w.do(c.method, c.target, c.body, "X-Forwarded-Prefix", "/store")
+		if !strings.HasPrefix(res.Header().Get(c.field), c.begins) || strings.Contains(res.Body.String(), `"/cluster`) {
+			t.Errorf("%+v: %d %v %s", c, res.Code, res.Header(), res.Body)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/kv"
@@ -25,7 +26,7 @@ type write struct {
 // preconditionChecked is in the answer to every conditional write.
 const preconditionChecked = "checked, not atomic"
 
-func (a *api) put(w http.ResponseWriter, r *http.Request, q query) *problem {
+func (a *api) put(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	wr, p := a.writeOf(r, q, false)
 	if p != nil {
 		return p
@@ -45,7 +46,7 @@ func (a *api) put(w http.ResponseWriter, r *http.Request, q query) *problem {
 	})
 }
 
-func (a *api) remove(w http.ResponseWriter, r *http.Request, q query) *problem {
+func (a *api) remove(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	wr, p := a.writeOf(r, q, false)
 	if p != nil {
 		return p
@@ -55,7 +56,7 @@ func (a *api) remove(w http.ResponseWriter, r *http.Request, q query) *problem {
 }
 
 // create answers POST of a bucket: a PUT of a fresh key.
-func (a *api) create(w http.ResponseWriter, r *http.Request, q query) *problem {
+func (a *api) create(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	wr, p := a.writeOf(r, q, true)
 	if p != nil {
 		return p
@@ -64,7 +65,7 @@ func (a *api) create(w http.ResponseWriter, r *http.Request, q query) *problem {
 		return p
 	}
 	return a.finish(w, r, wr, func(res shown) {
-		w.Header().Set("Location", "/kv/"+wr.Bucket+"/"+url.PathEscape(wr.Key))
+		w.Header().Set("Location", web.Link(r, "/kv/"+wr.Bucket+"/"+url.PathEscape(wr.Key)))
 		if wr.ReturnBody && res.Found() {
 			res.write(w, r, http.StatusCreated)
 			return
@@ -74,13 +75,13 @@ func (a *api) create(w http.ResponseWriter, r *http.Request, q query) *problem {
 }
 
 // newWrite returns a write of the target with the options of the query.
-func (a *api) newWrite(t target, q query) (write, *problem) {
+func (a *api) newWrite(t target, q web.Query) (write, *web.Problem) {
 	c, p := a.writing(q, t.Props, t.replicas)
 	return write{Write: kv.Write{Target: t.Target, WriteOptions: c.WriteOptions}, timeout: c.timeout}, p
 }
 
 // writeOf reads all parts of a write except the value. If fresh is set, the path has no key and the write gets a new one.
-func (a *api) writeOf(r *http.Request, q query, fresh bool) (wr write, p *problem) {
+func (a *api) writeOf(r *http.Request, q web.Query, fresh bool) (wr write, p *web.Problem) {
 	idempotency, p := idempotencyOf(r.Header)
 	if p != nil {
 		return wr, p
@@ -113,14 +114,14 @@ func (a *api) writeOf(r *http.Request, q query, fresh bool) (wr write, p *proble
 		return wr, p
 	}
 	if fresh {
-		return wr, badRequest("a POST makes a new key, of which nobody has seen anything: send no " + headerContext).about(headerContext)
+		return wr, web.BadRequest("a POST makes a new key, of which nobody has seen anything: send no " + headerContext).About(headerContext)
 	}
 	p = wr.takeContext(token)
 	return wr, p
 }
 
-func (a *api) freshTarget(r *http.Request, idempotencyKey string) (target, *problem) {
-	bucket, p := bucketOf(r)
+func (a *api) freshTarget(r *http.Request, idempotencyKey string) (target, *web.Problem) {
+	bucket, p := web.BucketOf(r)
 	if p != nil {
 		return target{}, p
 	}
@@ -128,7 +129,7 @@ func (a *api) freshTarget(r *http.Request, idempotencyKey string) (target, *prob
 }
 
 // takeContext reads the context that a client sent back.
-func (wr *write) takeContext(token string) *problem {
+func (wr *write) takeContext(token string) *web.Problem {
 	var err error
 	wr.Context, err = vclock.ParseToken(token, wr.Scope())
 	if err == nil {
@@ -140,11 +141,11 @@ func (wr *write) takeContext(token string) *problem {
 		detail = "the context belongs to another key or cluster: it says what was seen of the key that it was read with, " +
 			"and nothing about this one"
 	}
-	return newProblem(http.StatusBadRequest, "context", detail).about(headerContext)
+	return web.NewProblem(http.StatusBadRequest, "context", detail).About(headerContext)
 }
 
 // takeValue reads the body and its type.
-func (a *api) takeValue(w http.ResponseWriter, r *http.Request, wr *write) (p *problem) {
+func (a *api) takeValue(w http.ResponseWriter, r *http.Request, wr *write) (p *web.Problem) {
 	given, _, p := oneHeader(r.Header, "Content-Type")
 	if p != nil {
 		return p
@@ -153,7 +154,7 @@ func (a *api) takeValue(w http.ResponseWriter, r *http.Request, wr *write) (p *p
 	if p != nil {
 		return p
 	}
-	if wr.Value, p = a.readBody(w, r, a.opt.MaxValue); p != nil {
+	if wr.Value, p = a.timeouts.ReadBody(w, r, a.opt.MaxValue); p != nil {
 		return p
 	}
 	if p = a.judge(r, access.Write, wr.Bucket); p != nil {
@@ -164,7 +165,7 @@ func (a *api) takeValue(w http.ResponseWriter, r *http.Request, wr *write) (p *p
 }
 
 // finish does the write and answers. When the write was acknowledged and the headers are set, finish calls done.
-func (a *api) finish(w http.ResponseWriter, r *http.Request, wr write, done func(shown)) *problem {
+func (a *api) finish(w http.ResponseWriter, r *http.Request, wr write, done func(shown)) *web.Problem {
 	if wr.Conditions.Given() {
 		w.Header().Set(headerPrecondition, preconditionChecked)
 	}
@@ -181,8 +182,8 @@ func (a *api) finish(w http.ResponseWriter, r *http.Request, wr write, done func
 }
 
 // write does a checked write, of a single request or of a line of a batch.
-func (a *api) write(ctx context.Context, wr write) (shown, *problem) {
-	ctx, cancel := a.working(ctx, wr.timeout)
+func (a *api) write(ctx context.Context, wr write) (shown, *web.Problem) {
+	ctx, cancel := a.timeouts.Working(ctx, wr.timeout)
 	defer cancel()
 	wr.Session, wr.Trace = wr.session.state(), traceOf(ctx)
 	res, err := a.deps.KV.Write(ctx, wr.Write)

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/api/web"
 )
 
 // holds checks the live values of a key.
@@ -27,7 +29,7 @@ func TestContextOfAWriteCoversNothingUnseen(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.put("/kv/b/k", "alice")
 	bob := w.want(204, "PUT", "/kv/b/k", "bob")
-	if bob.Header().Get(headerSiblings) != "2" || bob.Header().Get("ETag") != "" {
+	if bob.Header().Get(web.HeaderSiblings) != "2" || bob.Header().Get("ETag") != "" {
 		t.Errorf("headers %v", bob.Header())
 	}
 	token := bob.Header().Get(headerContext)
@@ -77,14 +79,14 @@ func TestRefusalsTellSiblings(t *testing.T) {
 		{422, "PUT", []string{headerIdempotency, "used"}},
 	} {
 		res := w.want(c.status, c.method, "/kv/b/k", "x", c.header...).Header()
-		if res.Get(headerSiblings) != "2" || res.Get(headerContext) != "" {
+		if res.Get(web.HeaderSiblings) != "2" || res.Get(headerContext) != "" {
 			t.Errorf("%d %s: headers %v", c.status, c.method, res)
 		}
 	}
 	for range 8 {
 		w.put("/kv/b/k", "more")
 	}
-	if got := w.want(409, "PUT", "/kv/b/k", "x").Header().Get(headerSiblings); got != "10" {
+	if got := w.want(409, "PUT", "/kv/b/k", "x").Header().Get(web.HeaderSiblings); got != "10" {
 		t.Errorf("at the cap: %q siblings", got)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/dunlindb/dunlin/api/web"
 )
 
 // wantsRange reports whether a request is for a part of a value. Other units than bytes do not count (RFC 9110, 14.2).
@@ -14,7 +16,7 @@ func wantsRange(r *http.Request) bool {
 }
 
 // writeRange answers with the parts of a value that a request's Range names. The headers are set.
-func writeRange(w http.ResponseWriter, r *http.Request, value []byte) *problem {
+func writeRange(w http.ResponseWriter, r *http.Request, value []byte) *web.Problem {
 	only := &http.Request{Method: r.Method, Header: http.Header{}}
 	// Several parts make a multipart body, to which the value's Content-Encoding would not apply: send the whole value.
 	if ranges := r.Header.Get("Range"); !strings.Contains(ranges, ",") || w.Header().Get("Content-Encoding") == "" {
@@ -31,8 +33,8 @@ func writeRange(w http.ResponseWriter, r *http.Request, value []byte) *problem {
 	}
 	w.Header().Set("Content-Range", "bytes */"+strconv.Itoa(len(value)))
 	w.Header().Del(headerContext) // the client has not seen the value
-	return newProblem(http.StatusRequestedRangeNotSatisfiable, "range",
-		"the value has no such part; Content-Range says how many bytes it has").about("Range")
+	return web.NewProblem(http.StatusRequestedRangeNotSatisfiable, "range",
+		"the value has no such part; Content-Range says how many bytes it has").About("Range")
 }
 
 // withoutEmptySuffixes replaces each range "-N" that selects no byte by a range that begins behind the value. http.ServeContent would

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 )
 
@@ -218,7 +219,7 @@ func TestRefusalsRevealNothing(t *testing.T) {
 						headers := slices.Concat(headers, []string{"Authorization", "Bearer " + credentials[letter]})
 						res := w.do(rt.method, example(rt)+query, bodyFor(rt), headers...)
 						h := res.Header().Clone()
-						answers = append(answers, rt.method+" "+rt.path+query+" "+string(letter)+": "+res.Body.String()+string(encodeJSON(h)))
+						answers = append(answers, rt.method+" "+rt.path+query+" "+string(letter)+": "+res.Body.String()+string(web.EncodeJSON(h)))
 					}
 				}
 			}

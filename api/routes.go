@@ -6,11 +6,12 @@ import (
 
 	"github.com/gorilla/mux"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 )
 
 // handler does one request of a route. q has the parameters of the request. A *problem that it returns becomes the answer.
-type handler func(a *api, w http.ResponseWriter, r *http.Request, q query) *problem
+type handler func(a *api, w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem
 
 // route is one method of one path.
 type route struct {

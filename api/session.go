@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/session"
 )
 
@@ -39,12 +40,12 @@ type clientSession struct {
 }
 
 // sessionOf returns the session of a request; nil: it has none. always: each client of the bucket has one.
-func sessionOf(r *http.Request, q query, always bool) (*clientSession, *problem) {
+func sessionOf(r *http.Request, q web.Query, always bool) (*clientSession, *web.Problem) {
 	text, given, p := oneHeader(r.Header, headerSession)
 	if p != nil {
 		return nil, p
 	}
-	wanted, p := q.boolean("session", always || given)
+	wanted, p := q.Boolean("session", always || given)
 	if p != nil {
 		return nil, p
 	}
@@ -60,7 +61,7 @@ func sessionOf(r *http.Request, q query, always bool) (*clientSession, *problem)
 			}
 		}
 	}
-	if _, said := q.get("session"); said && !wanted || !wanted && !s.marked && len(s.Names) == 0 && s.Hears == session.AsAsked {
+	if _, said := q.Get("session"); said && !wanted || !wanted && !s.marked && len(s.Names) == 0 && s.Hears == session.AsAsked {
 		return nil, nil
 	}
 	return s, nil
@@ -75,12 +76,12 @@ func overHTTPS(r *http.Request) bool {
 	return strings.EqualFold(strings.TrimSpace(first), "https")
 }
 
-func sessionOfHeader(text string) (*clientSession, *problem) {
+func sessionOfHeader(text string) (*clientSession, *web.Problem) {
 	s := &clientSession{byHeader: true}
 	for _, item := range strings.Fields(text) {
 		name, value, _ := strings.Cut(item, "=")
 		if item != newSession && !s.take(name, value) {
-			return nil, badRequest(headerSession + " is " + newSession + " at first, and then the " + headerSession + " of the last answer as it came").about(headerSession)
+			return nil, web.BadRequest(headerSession + " is " + newSession + " at first, and then the " + headerSession + " of the last answer as it came").About(headerSession)
 		}
 	}
 	return s, nil

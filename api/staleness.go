@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/ring"
@@ -34,7 +35,7 @@ type measured struct {
 }
 
 func (a *api) serveStaleness(context.Context, ring.NodeID, []byte) ([]byte, error) {
-	return encodeJSON(a.measuredHere()), nil
+	return web.EncodeJSON(a.measuredHere()), nil
 }
 
 func (a *api) measuredHere() measured {
@@ -48,29 +49,29 @@ func (a *api) measuredHere() measured {
 }
 
 // staleness predicts how often a read misses a write, by what all live members have measured.
-func (a *api) staleness(w http.ResponseWriter, _ *http.Request, q query) *problem {
+func (a *api) staleness(w http.ResponseWriter, _ *http.Request, q web.Query) *web.Problem {
 	rg := a.deps.Cluster.Ring()
 	doc := client.Staleness{Reader: string(staleness.AnyNode), Behind: []string{}, Unheard: []string{}}
-	var p *problem
-	if doc.N, p = q.number("n", rg.Layout().N, 1, min(len(rg.Members()), ring.MaxN)); p != nil {
+	var p *web.Problem
+	if doc.N, p = q.Number("n", rg.Layout().N, 1, min(len(rg.Members()), ring.MaxN)); p != nil {
 		return p
 	}
-	if doc.Times, p = q.times("t", []float64{0, 1, 5, 50}); p != nil {
+	if doc.Times, p = timesOf(q, "t", []float64{0, 1, 5, 50}); p != nil {
 		return p
 	}
-	if s, given := q.get("reader"); given {
+	if s, given := q.Get("reader"); given {
 		if doc.Reader = s; !slices.Contains([]staleness.Reader{staleness.AnyNode, staleness.SameZone, staleness.SameNode}, staleness.Reader(s)) {
-			return badParameter("reader", fmt.Sprintf("reader=%q; use any, zone or node", shorten(s)))
+			return web.BadParameter("reader", fmt.Sprintf("reader=%q; use any, zone or node", web.Shorten(s)))
 		}
 	}
 	members, writes, checks := a.gather(&doc)
 	predict(&doc, members, writes, checks)
-	return writeJSON(w, http.StatusOK, doc)
+	return web.WriteJSON(w, http.StatusOK, doc)
 }
 
-// times reads a list of times in milliseconds.
-func (q query) times(name string, def []float64) ([]float64, *problem) {
-	s, given := q.get(name)
+// timesOf reads a list of times in milliseconds.
+func timesOf(q web.Query, name string, def []float64) ([]float64, *web.Problem) {
+	s, given := q.Get(name)
 	if !given {
 		return def, nil
 	}
@@ -78,7 +79,7 @@ func (q query) times(name string, def []float64) ([]float64, *problem) {
 	for _, one := range strings.Split(s, ",") {
 		ms, err := strconv.ParseFloat(one, 64)
 		if err != nil || !(ms >= 0 && ms <= 3_600_000) || len(out) == mostTimes {
-			return nil, badParameter(name, fmt.Sprintf("%s=%q; use up to %d numbers of milliseconds from 0 to 3600000, such as 0,1,50", name, shorten(s), mostTimes))
+			return nil, web.BadParameter(name, fmt.Sprintf("%s=%q; use up to %d numbers of milliseconds from 0 to 3600000, such as 0,1,50", name, web.Shorten(s), mostTimes))
 		}
 		out = append(out, ms)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/ring"
@@ -55,7 +56,7 @@ func TestStaleness(t *testing.T) {
 	asked := ""
 	w.peers.answer = func(_ context.Context, endpoint string, _ []byte) ([]byte, error) {
 		asked = endpoint
-		return encodeJSON(measured{Behind: []ring.NodeID{otherID}}), nil
+		return web.EncodeJSON(measured{Behind: []ring.NodeID{otherID}}), nil
 	}
 	doc := w.staleness("?t=0,1.5,30")
 	if doc.N != 3 || doc.Estimated || doc.Reader != "any" || doc.Writes != 200 || len(doc.Choices) != 9 || asked != EndpointStaleness {

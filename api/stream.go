@@ -3,6 +3,8 @@ package api
 import (
 	"net/http"
 	"time"
+
+	"github.com/dunlindb/dunlin/api/web"
 )
 
 // piece is how much of an answer a client of HTTP/2 must take in time.
@@ -12,7 +14,7 @@ const piece = 16 << 10
 // connection, so clientConn.Write does not notice. Between two writes of an answer, a batch may wait for the next line and then
 // for its operation, so the client has this time as well.
 func takenInTime(next http.Handler, opt Options) http.Handler {
-	most := opt.WriteTimeout + opt.BodyTimeout + MaxTimeout
+	most := opt.WriteTimeout + opt.BodyTimeout + web.MaxTimeout
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor == 2 {
 			w = &stream{w, most}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 )
 
@@ -38,8 +39,8 @@ func (a *api) traceJSON(t *coordinator.Trace) []traceJSON {
 // traced makes a handler obey trace=1: the answer has the time line of the request in its header. If the client accepts JSON,
 // the answer is JSON and has the time line in a member "trace" instead.
 func traced(h handler) handler {
-	return func(a *api, w http.ResponseWriter, r *http.Request, q query) *problem {
-		if on, _ := q.boolean("trace", false); !on {
+	return func(a *api, w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+		if on, _ := q.Boolean("trace", false); !on {
 			return h(a, w, r, q)
 		}
 		t := coordinator.NewTrace()
@@ -59,12 +60,12 @@ func traced(h handler) handler {
 }
 
 // tracedProblem adds the time line to an error answer.
-func (a *api) tracedProblem(w http.ResponseWriter, t *coordinator.Trace, p *problem, body bool) *problem {
+func (a *api) tracedProblem(w http.ResponseWriter, t *coordinator.Trace, p *web.Problem, body bool) *web.Problem {
 	if body {
-		p.Trace = a.traceJSON(t)
+		p.Extend("trace", a.traceJSON(t))
 		return p
 	}
-	w.Header().Set(headerTrace, string(encodeJSON(a.traceJSON(t))))
+	w.Header().Set(headerTrace, string(web.EncodeJSON(a.traceJSON(t))))
 	return p
 }
 
@@ -85,7 +86,7 @@ func (t *traceWriter) WriteHeader(status int) {
 	}
 	t.status = status
 	if !t.json {
-		t.Header().Set(headerTrace, string(encodeJSON(t.api.traceJSON(t.trace))))
+		t.Header().Set(headerTrace, string(web.EncodeJSON(t.api.traceJSON(t.trace))))
 		t.ResponseWriter.WriteHeader(status)
 	}
 }
@@ -131,7 +132,7 @@ func (t *traceWriter) finish() {
 		t.status = http.StatusOK
 	}
 	h.Del("ETag") // of another representation
-	send(t.ResponseWriter, t.status, jsonLine(doc))
+	web.Send(t.ResponseWriter, t.status, web.JSONLine(doc))
 }
 
 // storedValue returns the members that show the value in the answer.

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/dunlindb/dunlin/api/web"
 )
 
 // net/http answers by itself, in plain text, a request that it cannot read, and no handler hears of it. answerUnread prepares a
@@ -59,10 +61,10 @@ func (c *answeredConn) Write(b []byte) (int, error) {
 const afterRefusal = 500 * time.Millisecond
 
 // refuse answers, and ends the connection, which net/http closes next.
-func (c *answeredConn) refuse(p *problem) error {
+func (c *answeredConn) refuse(p *web.Problem) error {
 	h := http.Header{"Connection": {"close"}, headerSniff: {"nosniff"}, "Date": {time.Now().UTC().Format(http.TimeFormat)}}
-	p.setHeader(h)
-	body := jsonLine(p.nothingStored())
+	p.SetHeader(h)
+	body := web.JSONLine(p.NothingStored())
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	var out bytes.Buffer
 	fmt.Fprintf(&out, "HTTP/1.1 %d %s\r\n", p.Status, http.StatusText(p.Status))
@@ -82,7 +84,7 @@ func (c *answeredConn) refuse(p *problem) error {
 func (c *answeredConn) CloseWrite() error { return closeWrite(c.Conn) }
 
 // problemOfServer tells an answer that net/http made by itself from one of a handler, and says it anew: nil for the latter.
-func problemOfServer(answer []byte) *problem {
+func problemOfServer(answer []byte) *web.Problem {
 	if !bytes.HasPrefix(answer, []byte("HTTP/1.1 4")) && !bytes.HasPrefix(answer, []byte("HTTP/1.1 5")) {
 		return nil
 	}
@@ -97,15 +99,15 @@ func problemOfServer(answer []byte) *problem {
 	}
 	switch _, cause, _ := strings.Cut(reason, ": "); {
 	case code == http.StatusRequestHeaderFieldsTooLarge:
-		return newProblem(code, "header-too-large", fmt.Sprintf("the path and the header fields have more than %d KiB; send fewer or shorter ones", maxHeader>>10))
+		return web.NewProblem(code, "header-too-large", fmt.Sprintf("the path and the header fields have more than %d KiB; send fewer or shorter ones", maxHeader>>10))
 	case code == http.StatusExpectationFailed:
-		return newProblem(code, "expectation", "the only Expect that is known here is 100-continue; leave the field out")
+		return web.NewProblem(code, "expectation", "the only Expect that is known here is 100-continue; leave the field out")
 	case code == http.StatusNotImplemented:
-		return newProblem(code, "not-implemented", "the only Transfer-Encoding that is read here is chunked; send a packed value with Content-Encoding")
+		return web.NewProblem(code, "not-implemented", "the only Transfer-Encoding that is read here is chunked; send a packed value with Content-Encoding")
 	case cause != "":
-		return newProblem(code, "request", cause)
+		return web.NewProblem(code, "request", cause)
 	default:
-		return newProblem(code, "request", "the request cannot be read. In a path or query write % as %25 and a space as %20; "+
+		return web.NewProblem(code, "request", "the request cannot be read. In a path or query write % as %25 and a space as %20; "+
 			"a header field is a name, a colon and a value")
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/ring"
@@ -23,7 +24,7 @@ type holdersJSON struct {
 	Missing []string `json:"missing,omitempty"`
 }
 
-func (a *api) listUsers(w http.ResponseWriter, _ *http.Request, _ query) *problem {
+func (a *api) listUsers(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
 	doc := struct {
 		Users []client.User `json:"users"`
 	}{[]client.User{}}
@@ -42,12 +43,12 @@ func (a *api) listUsers(w http.ResponseWriter, _ *http.Request, _ query) *proble
 		}
 		doc.Users = append(doc.Users, shown)
 	}
-	return writeJSON(w, http.StatusOK, doc)
+	return web.WriteJSON(w, http.StatusOK, doc)
 }
 
 // putUser gives a user other rights, or makes it.
-func (a *api) putUser(w http.ResponseWriter, r *http.Request, q query) *problem {
-	create, p := q.boolean("create", false)
+func (a *api) putUser(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+	create, p := q.Boolean("create", false)
 	if p != nil {
 		return p
 	}
@@ -67,16 +68,16 @@ func (a *api) putUser(w http.ResponseWriter, r *http.Request, q query) *problem 
 }
 
 // parseGrants reads an object such as {"read":["catalogue"],"write":["orders","cart-*"]}.
-func parseGrants(body []byte) (grants []access.Grant, p *problem) {
+func parseGrants(body []byte) (grants []access.Grant, p *web.Problem) {
 	rights := map[string]access.Right{"read": access.Read, "write": access.Write, "admin": access.Admin}
-	p = parseObject("the body", body, func(name string, value json.RawMessage) *problem {
+	p = web.ParseObject("the body", body, func(name string, value json.RawMessage) *web.Problem {
 		right, known := rights[name]
 		if !known {
-			return badParameter(shorten(name), fmt.Sprintf("unknown right %q; there are read, write and admin", shorten(name)))
+			return web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown right %q; there are read, write and admin", web.Shorten(name)))
 		}
 		var patterns []string
 		if err := json.Unmarshal(value, &patterns); err != nil {
-			return badParameter(name, name+` is no list of buckets, such as ["orders","cart-*"]`)
+			return web.BadParameter(name, name+` is no list of buckets, such as ["orders","cart-*"]`)
 		}
 		for _, pattern := range patterns {
 			grants = append(grants, access.Grant{Pattern: pattern, Right: right})
@@ -86,7 +87,7 @@ func parseGrants(body []byte) (grants []access.Grant, p *problem) {
 	return grants, p
 }
 
-func (a *api) deleteUser(w http.ResponseWriter, r *http.Request, q query) *problem {
+func (a *api) deleteUser(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	return a.changeUser(w, r, q, a.deps.Access.Delete)
 }
 
@@ -94,8 +95,8 @@ func (a *api) deleteUser(w http.ResponseWriter, r *http.Request, q query) *probl
 const maxLife = 10 * 365 * 24 * time.Hour
 
 // createToken is the only answer that ever has the token.
-func (a *api) createToken(w http.ResponseWriter, r *http.Request, q query) *problem {
-	life, p := q.duration("expires", 0, time.Second, maxLife)
+func (a *api) createToken(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+	life, p := q.Duration("expires", 0, time.Second, maxLife)
 	if p != nil {
 		return p
 	}
@@ -110,7 +111,7 @@ func (a *api) createToken(w http.ResponseWriter, r *http.Request, q query) *prob
 	}
 	w.Header().Set("Cache-Control", "no-store")
 	held := a.held(w, missing)
-	return writeJSON(w, held.status(http.StatusCreated), struct {
+	return web.WriteJSON(w, held.status(http.StatusCreated), struct {
 		Token string `json:"token"`
 		ID    string `json:"id"`
 		holdersJSON
@@ -118,14 +119,14 @@ func (a *api) createToken(w http.ResponseWriter, r *http.Request, q query) *prob
 }
 
 // revoke revokes one token, or all tokens of a user where the path names none.
-func (a *api) revoke(w http.ResponseWriter, r *http.Request, q query) *problem {
+func (a *api) revoke(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	return a.changeUser(w, r, q, func(ctx context.Context, user string) ([]ring.NodeID, error) {
 		return a.deps.Access.Revoke(ctx, user, r.PathValue("token"))
 	})
 }
 
 // changeUser makes a change, and answers where it holds.
-func (a *api) changeUser(w http.ResponseWriter, r *http.Request, q query, change func(context.Context, string) ([]ring.NodeID, error)) *problem {
+func (a *api) changeUser(w http.ResponseWriter, r *http.Request, q web.Query, change func(context.Context, string) ([]ring.NodeID, error)) *web.Problem {
 	user, ctx, cancel, p := a.userOf(r, q)
 	if p != nil {
 		return p
@@ -136,20 +137,20 @@ func (a *api) changeUser(w http.ResponseWriter, r *http.Request, q query, change
 		return a.userFailure(err)
 	}
 	held := a.held(w, missing)
-	return writeJSON(w, held.status(http.StatusOK), held)
+	return web.WriteJSON(w, held.status(http.StatusOK), held)
 }
 
 // userOf reads the user of a path, and begins the time of the request. The caller ends it by cancel.
-func (a *api) userOf(r *http.Request, q query) (user string, ctx context.Context, cancel context.CancelFunc, p *problem) {
-	timeout, p := q.timeout(a.opt.DefaultTimeout)
+func (a *api) userOf(r *http.Request, q web.Query) (user string, ctx context.Context, cancel context.CancelFunc, p *web.Problem) {
+	timeout, p := q.Timeout(a.opt.DefaultTimeout)
 	if p != nil {
 		return "", nil, nil, p
 	}
 	user, err := url.PathUnescape(r.PathValue("user"))
 	if err != nil {
-		return "", nil, nil, badParameter("user", "the path cannot be read: "+err.Error())
+		return "", nil, nil, web.BadParameter("user", "the path cannot be read: "+err.Error())
 	}
-	ctx, cancel = a.working(r.Context(), timeout)
+	ctx, cancel = a.timeouts.Working(r.Context(), timeout)
 	return user, ctx, cancel, nil
 }
 
@@ -164,7 +165,7 @@ func (a *api) held(w http.ResponseWriter, missing []ring.NodeID) holdersJSON {
 		}
 	}
 	if len(j.Missing) > 0 {
-		w.Header().Set(headerMissing, strings.Join(j.Missing, ", "))
+		w.Header().Set(web.HeaderMissing, strings.Join(j.Missing, ", "))
 	}
 	return j
 }
@@ -177,16 +178,16 @@ func (j holdersJSON) status(complete int) int {
 	return complete
 }
 
-func (a *api) userFailure(err error) *problem {
+func (a *api) userFailure(err error) *web.Problem {
 	switch {
 	case errors.Is(err, access.ErrInvalid):
-		return badRequest(err.Error())
+		return web.BadRequest(err.Error())
 	case errors.Is(err, access.ErrNoUser), errors.Is(err, access.ErrNoToken):
-		return newProblem(http.StatusNotFound, "absent", err.Error())
+		return web.NewProblem(http.StatusNotFound, "absent", err.Error())
 	case errors.Is(err, access.ErrExists):
-		return newProblem(http.StatusConflict, "user-exists", err.Error())
+		return web.NewProblem(http.StatusConflict, "user-exists", err.Error())
 	case errors.Is(err, access.ErrTooMany):
-		return newProblem(http.StatusConflict, "too-many-users", err.Error())
+		return web.NewProblem(http.StatusConflict, "too-many-users", err.Error())
 	}
 	return a.bucketFailure(err)
 }

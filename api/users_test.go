@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -80,7 +81,7 @@ func TestChangesOfUsersNameWhoMissesThem(t *testing.T) {
 		answer := w.manage(202, x.method, x.path, x.body)
 		var held holdersJSON
 		if err := json.Unmarshal(answer.Body.Bytes(), &held); err != nil || !slices.Equal(held.Nodes, []string{"n1", "n3"}) || !slices.Equal(held.Missing, []string{"n2"}) ||
-			answer.Header().Get(headerMissing) != "n2" {
+			answer.Header().Get(web.HeaderMissing) != "n2" {
 			t.Errorf("%s %s: %s, %v", x.method, x.path, answer.Body, err)
 		}
 	}

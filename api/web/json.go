@@ -1,0 +1,90 @@
+package web
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+)
+
+// NDJSON is the media type of one JSON document a line.
+const NDJSON = "application/x-ndjson"
+
+// JSONLine renders v as one line. It panics if v cannot be rendered, so it is for Dunlin's own types.
+func JSONLine(v any) []byte {
+	var buf bytes.Buffer
+	enc := json.NewEncoder(&buf)
+	enc.SetEscapeHTML(false) // programs and people read it; it is not put into pages
+	if err := enc.Encode(v); err != nil {
+		panic("web: " + err.Error())
+	}
+	return buf.Bytes()
+}
+
+// EncodeJSON is JSONLine without the line end.
+func EncodeJSON(v any) []byte { return bytes.TrimSuffix(JSONLine(v), []byte{'\n'}) }
+
+// WriteJSON answers with v. It returns nil, so that a handler can return its result.
+func WriteJSON(w http.ResponseWriter, status int, v any) *Problem {
+	w.Header().Set("Content-Type", "application/json")
+	Send(w, status, JSONLine(v))
+	return nil
+}
+
+// Send answers with a body of known length.
+func Send(w http.ResponseWriter, status int, body []byte) {
+	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+	w.WriteHeader(status)
+	_, _ = w.Write(body) // a client that has gone away needs no answer
+}
+
+// CheckJSONType refuses a body that is certainly no JSON. The Content-Type that curl -d sends by itself counts as none.
+func CheckJSONType(r *http.Request) *Problem {
+	if e := r.Header.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "identity") {
+		return NewProblem(http.StatusUnsupportedMediaType, "media-type", "a body with a Content-Encoding is not read here; send it unpacked")
+	}
+	media, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
+	switch strings.ToLower(strings.TrimSpace(media)) {
+	case "", "application/json", NDJSON, "application/ndjson", "application/jsonl", "application/x-www-form-urlencoded",
+		"text/plain", "application/octet-stream":
+		return nil
+	}
+	return NewProblem(http.StatusUnsupportedMediaType, "media-type", fmt.Sprintf("%q is not read here; send JSON", Shorten(media)))
+}
+
+// ParseObject calls field for each member of body, which must be one JSON object. Errors call the body what.
+func ParseObject(what string, body []byte, field func(name string, value json.RawMessage) *Problem) *Problem {
+	bad := func(err error) *Problem { return BadRequest(what + " is no JSON object: " + err.Error()) }
+	body = bytes.TrimPrefix(body, []byte("\ufeff")) // some editors begin files with a byte-order mark
+	dec := json.NewDecoder(bytes.NewReader(body))
+	open, err := dec.Token()
+	if err != nil {
+		return bad(err)
+	}
+	if open != json.Delim('{') {
+		return bad(errors.New("it does not begin with a brace"))
+	}
+	for dec.More() {
+		name, err := dec.Token()
+		if err != nil {
+			return bad(err)
+		}
+		var value json.RawMessage
+		if err := dec.Decode(&value); err != nil {
+			return bad(err)
+		}
+		if p := field(name.(string), value); p != nil { // the decoder lets only a string be a name
+			return p
+		}
+	}
+	if _, err := dec.Token(); err != nil {
+		return bad(err)
+	}
+	if len(bytes.TrimSpace(body[dec.InputOffset():])) > 0 {
+		return bad(errors.New("more follows it"))
+	}
+	return nil
+}
