@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -17,27 +18,27 @@ func (c *Cluster) advance() (changed bool) {
 	c.epochMu.Lock()
 	defer c.epochMu.Unlock()
 	now := c.live()
-	if len(now.layouts) == 0 {
+	if len(now.Layouts) == 0 {
 		return false
 	}
-	next := now.clone()
+	next := now.Clone()
 	c.mu.Lock()
-	next.table.merge(c.heardProgress)
-	c.heardProgress = progressTable{}
+	next.Table.Merge(c.heardProgress)
+	c.heardProgress = epochs.Table{}
 	heardBase := c.heardBase
 	alone := c.stopReason != "" || c.gone != ""
 	c.mu.Unlock()
-	next.table.keep(next.layouts, c.cfg.Self)
-	if slices.Contains(next.waitedFor(), c.cfg.Self) && !alone {
-		next.table.note(c.cfg.Self, c.ownProgress(next))
+	next.Prune(c.cfg.Self)
+	if slices.Contains(next.WaitedFor(), c.cfg.Self) && !alone {
+		next.Table.Raise(c.cfg.Self, next.Own(c.local(next)))
 	}
-	next.settled = max(next.settled, next.reached(ack))
-	if base := c.endedBefore(next, heardBase); base > next.layouts[0].Epoch && c.mayGo(next, base) == nil {
-		next.layouts = slices.DeleteFunc(next.layouts, func(l ring.Layout) bool { return l.Epoch < base })
-		next.table.keep(next.layouts, c.cfg.Self)
+	next.Settled = max(next.Settled, next.Reached(epochs.Ack))
+	if base := next.EndedBefore(c.cfg.Self, heardBase); base > next.Layouts[0].Epoch && c.mayGo(next, base) == nil {
+		next.End(base)
+		next.Prune(c.cfg.Self)
 		c.log.Info("older epochs of the layout have ended", "op", "epoch", "epoch", base)
 	}
-	if next.equal(now) {
+	if next.Equal(now) {
 		return false
 	}
 	if err := c.install(next); err != nil {
@@ -47,23 +48,11 @@ func (c *Cluster) advance() (changed bool) {
 	return true
 }
 
-// endedBefore is the epoch before which all have ended: everybody has said that he reads by it, or another node goes by it
-// alone, which proves the same. A member that leaves goes by the second only. Were it to end first, it could be stopped
-// before the others have heard of it what they wait for. The first holds once all know the newest epoch: a primary that
-// has not heard of a removal answers the removed member, which may still read by an older epoch.
-func (c *Cluster) endedBefore(s epochState, heardBase uint64) uint64 {
-	base := s.readable(heardBase)
-	if _, stays := s.newest().Member(c.cfg.Self); stays && s.settled == s.newest().Epoch {
-		base = max(base, s.reached(syncAck))
-	}
-	return base
-}
-
 // mayGo returns an error if this node is no member from an epoch on, and has still to tell something to those that are. They listen to
 // it, unless it was removed.
-func (c *Cluster) mayGo(s epochState, base uint64) error {
+func (c *Cluster) mayGo(s epochs.State, base uint64) error {
 	is := func(l ring.Layout) bool { _, member := l.Member(c.cfg.Self); return member && l.Epoch >= base }
-	if c.cfg.HandedOver == nil || c.Epochs() == nil || slices.ContainsFunc(s.layouts, is) || s.newest().IsRemoved(c.cfg.Self) {
+	if c.cfg.HandedOver == nil || c.Epochs() == nil || slices.ContainsFunc(s.Layouts, is) || s.Newest().IsRemoved(c.cfg.Self) {
 		return nil
 	}
 	c.mu.Lock()
@@ -79,11 +68,11 @@ func (c *Cluster) mayGo(s epochState, base uint64) error {
 // has left may be gone before this node has heard of it that it is through, and the others forget it.
 func (c *Cluster) pollProgress() {
 	s := c.decidedState() // the others may have gone on while this node prepares
-	if len(s.layouts) < 2 {
+	if len(s.Layouts) < 2 {
 		return
 	}
-	others := slices.DeleteFunc(s.waitedFor(), func(id ring.NodeID) bool { return id == c.cfg.Self || !c.Alive(id) })
-	if _, stays := s.newest().Member(c.cfg.Self); len(others) > 1 && (stays || s.table[c.cfg.Self].SyncAck < s.newest().Epoch) {
+	others := slices.DeleteFunc(s.WaitedFor(), func(id ring.NodeID) bool { return id == c.cfg.Self || !c.Alive(id) })
+	if _, stays := s.Newest().Member(c.cfg.Self); len(others) > 1 && (stays || s.Table[c.cfg.Self].SyncAck < s.Newest().Epoch) {
 		others = others[c.intN(len(others)):][:1]
 	}
 	for _, id := range others {
@@ -91,34 +80,16 @@ func (c *Cluster) pollProgress() {
 	}
 }
 
-// ownProgress is how far this node has come. epochMu is held.
-func (c *Cluster) ownProgress(s epochState) progress {
-	p := s.table[c.cfg.Self]
-	newest := s.newest().Epoch
-	if p.Ack < newest && c.drained() {
-		p.Ack = newest
+// local describes this node's own work on the newest epoch of s. epochMu is held.
+func (c *Cluster) local(s epochs.State) epochs.Local {
+	e := c.Epochs()
+	return epochs.Local{
+		Self:    c.cfg.Self,
+		Drained: c.drained,
+		// Transfers use the snapshot. An epoch that has just settled in s counts at the next call of advance.
+		Settled:  e != nil && e.Newest().Epoch() == s.Newest().Epoch && e.FullySettled(),
+		Complete: func() bool { return c.Incomplete() == nil },
 	}
-	// What settled just now is not in the snapshot that copying goes by, so it is looked at in the next step.
-	if e := c.Epochs(); p.Sync < newest && e != nil && e.Newest().Epoch() == newest && e.FullySettled() && c.Incomplete() == nil {
-		p.Sync = newest
-	}
-	// After a crash this node may have to be filled again, and the old owners drop nothing before it has said SyncAck.
-	if p.SyncAck < newest && c.wholeAt(s, p) && c.Incomplete() == nil {
-		p.SyncAck = newest
-	}
-	return p
-}
-
-// wholeAt reports whether everybody holds what is his in the newest epoch, own being this node's progress. Only those who
-// have said so of exactly that epoch count: a node that knows a later one may never have held its part of this one.
-func (c *Cluster) wholeAt(s epochState, own progress) bool {
-	return !slices.ContainsFunc(s.waitedFor(), func(id ring.NodeID) bool {
-		p := s.table[id]
-		if id == c.cfg.Self {
-			p = own
-		}
-		return p.Sync != s.newest().Epoch
-	})
 }
 
 // Look has this node look at once how far it has come with the live epochs, such as when it may hold everything that is its
@@ -140,37 +111,25 @@ func (c *Cluster) drained() bool {
 	return len(c.older) == 0
 }
 
-func (s epochState) equal(o epochState) bool {
-	if s.settled != o.settled || len(s.layouts) != len(o.layouts) || len(s.table) != len(o.table) {
-		return false
-	}
-	for id, p := range s.table {
-		if q, ok := o.table[id]; !ok || p != q {
-			return false
-		}
-	}
-	return true // the newest layout is the same, and older ones only go
-}
-
 // hearProgress takes what a node says of itself, or of others, if this node knows the node's newest layout. The two have to have accepted each other, and
 // gossip of others does not count: a directory from another course of the cluster, as from before a backup was restored, may tell of epochs with the same
 // numbers, and even of the same layouts. mu is held.
-func (c *Cluster) hearProgress(newest digest, t progressTable) {
+func (c *Cluster) hearProgress(newest digest, t epochs.Table) {
 	if !c.knowsLayout(newest) {
 		return
 	}
 	if c.heardProgress == nil {
-		c.heardProgress = progressTable{}
+		c.heardProgress = epochs.Table{}
 	}
-	if len(c.heardProgress)+len(t) <= maxEpochs*ring.MaxMembers {
-		c.heardProgress.merge(t)
+	if len(c.heardProgress)+len(t) <= epochs.MaxKnown*ring.MaxMembers {
+		c.heardProgress.Merge(t)
 	}
 }
 
 // knowsLayout reports whether a layout lives here, or was decided. mu is held.
 func (c *Cluster) knowsLayout(hash digest) bool {
 	is := func(l ring.Layout) bool { return l.Hash() == hash }
-	return c.layout != nil && (hash == c.layoutHash || slices.ContainsFunc(c.state.layouts, is) || c.decided != nil && slices.ContainsFunc(c.decided.layouts, is))
+	return c.layout != nil && (hash == c.layoutHash || slices.ContainsFunc(c.state.Layouts, is) || c.decided != nil && slices.ContainsFunc(c.decided.Layouts, is))
 }
 
 // Progress says what a change of the layout waits for.
@@ -185,25 +144,25 @@ type Progress struct {
 // Progress returns how far the present change has come. Without one, Live has one epoch.
 func (c *Cluster) Progress() Progress {
 	s := c.live()
-	if len(s.layouts) == 0 {
+	if len(s.Layouts) == 0 {
 		return Progress{}
 	}
-	p := Progress{Epoch: s.newest().Epoch, Settled: s.settled}
-	for _, l := range s.layouts {
+	p := Progress{Epoch: s.Newest().Epoch, Settled: s.Settled}
+	for _, l := range s.Layouts {
 		p.Live = append(p.Live, l.Epoch)
 	}
-	if len(s.layouts) == 1 {
+	if len(s.Layouts) == 1 {
 		return p
 	}
 	for _, step := range []struct {
-		of   func(progress) uint64
+		of   epochs.Step
 		what string
 	}{
-		{ack, "to finish writes of the older epoch"},
-		{synced, "to hold everything that is theirs"},
-		{syncAck, "to read by the new epoch"},
+		{epochs.Ack, "to finish writes of the older epoch"},
+		{epochs.Sync, "to hold everything that is theirs"},
+		{epochs.SyncAck, "to read by the new epoch"},
 	} {
-		if behind := s.behind(step.of); len(behind) > 0 {
+		if behind := s.Behind(step.of); len(behind) > 0 {
 			p.Waiting = append(p.Waiting, fmt.Sprintf("%s: %s", step.what, strings.Join(c.names(behind), ", ")))
 			break
 		}
@@ -233,7 +192,7 @@ func (c *Cluster) names(ids []ring.NodeID) []string {
 	out := make([]string, len(ids))
 	for i, id := range ids {
 		out[i] = id.String()
-		for _, l := range s.layouts {
+		for _, l := range s.Layouts {
 			if m, ok := l.Member(id); ok {
 				out[i] = m.Name
 			}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -24,7 +25,7 @@ func TestANodeMayAskWhileItBecomesAMember(t *testing.T) {
 		first.Members = append(first.Members, ring.Member{ID: nodeID(name), Name: name, Weight: 1})
 		c.metSince[nodeID(name)] = 1
 	}
-	c.Connect(answers(epochState{layouts: []ring.Layout{first}}.encode()))
+	c.Connect(answers(epochs.State{Layouts: []ring.Layout{first}}.Encode()))
 	defer func() {
 		if r := recover(); r != nil {
 			t.Errorf("the process of x ends: %v", r)
@@ -32,13 +33,13 @@ func TestANodeMayAskWhileItBecomesAMember(t *testing.T) {
 	}()
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); {
 		c.mu.Lock()
-		c.state, c.layout = epochState{}, nil
+		c.state, c.layout = epochs.State{}, nil
 		c.mu.Unlock()
 		adopted := make(chan struct{})
 		go func() {
 			defer close(adopted)
 			c.mu.Lock()
-			c.state, c.layout = epochState{layouts: []ring.Layout{first}}, &first
+			c.state, c.layout = epochs.State{Layouts: []ring.Layout{first}}, &first
 			c.mu.Unlock()
 		}()
 		for range 20 {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -17,7 +18,7 @@ import (
 func TestABucketsNIsChanged(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, nodes := w.four()
-		l := apply(t, nodes[1], Request{Action: ActionBucket, Bucket: "b", N: 4})
+		l := apply(t, nodes[1], epochs.Request{Action: epochs.ActionBucket, Bucket: "b", N: 4})
 		if l.Epoch != 3 || l.NFor("b") != 4 || l.NFor("other") != 3 || len(l.Members) != 4 {
 			t.Fatalf("%+v", l)
 		}
@@ -28,7 +29,7 @@ func TestABucketsNIsChanged(t *testing.T) {
 				t.Errorf("%s: %d owners", n.cfg.Name, len(r.Primaries(p)))
 			}
 		}
-		apply(t, nodes[2], Request{Action: ActionBucket, Bucket: "b", N: 0})
+		apply(t, nodes[2], epochs.Request{Action: epochs.ActionBucket, Bucket: "b", N: 0})
 		w.awaitEpoch(time.Minute, 4, nodes...)
 		if l := nodes[0].Ring().Layout(); l.NFor("b") != 3 || len(l.Buckets) != 1 {
 			t.Errorf("back at the cluster's: %+v", l.Buckets)
@@ -45,24 +46,24 @@ func TestABucketsNIsChanged(t *testing.T) {
 func TestABucketsNIsRefused(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, nodes := w.abc()
-		for req, text := range map[Request]string{
-			{Action: ActionBucket, Bucket: "b", N: 4}:                      "n=4 needs as many members, there are 3: a, b, c",
-			{Action: ActionBucket, Bucket: "b", N: 17}:                     "members",
-			{Action: ActionBucket, Bucket: strings.Repeat("b", 256), N: 2}: "256 bytes",
+		for req, text := range map[epochs.Request]string{
+			{Action: epochs.ActionBucket, Bucket: "b", N: 4}:                      "n=4 needs as many members, there are 3: a, b, c",
+			{Action: epochs.ActionBucket, Bucket: "b", N: 17}:                     "members",
+			{Action: epochs.ActionBucket, Bucket: strings.Repeat("b", 256), N: 2}: "256 bytes",
 		} {
 			_, err := nodes[0].Apply(t.Context(), req)
-			if !errors.Is(err, ErrRequest) && !errors.Is(err, ring.ErrInvalid) || !strings.Contains(err.Error(), text) {
+			if !errors.Is(err, epochs.ErrRequest) && !errors.Is(err, ring.ErrInvalid) || !strings.Contains(err.Error(), text) {
 				t.Errorf("n=%d of %.5s: %v", req.N, req.Bucket, err)
 			}
 		}
 		for i := range ring.MaxBucketN {
-			apply(t, nodes[i%3], Request{Action: ActionBucket, Bucket: fmt.Sprint("bucket", i), N: 2})
+			apply(t, nodes[i%3], epochs.Request{Action: epochs.ActionBucket, Bucket: fmt.Sprint("bucket", i), N: 2})
 			w.awaitEpoch(time.Minute, uint64(i+2), nodes...)
 		}
-		if _, err := nodes[0].Apply(t.Context(), Request{Action: ActionBucket, Bucket: "more", N: 2}); !errors.Is(err, ErrRequest) || !strings.Contains(err.Error(), "32 buckets") {
+		if _, err := nodes[0].Apply(t.Context(), epochs.Request{Action: epochs.ActionBucket, Bucket: "more", N: 2}); !errors.Is(err, epochs.ErrRequest) || !strings.Contains(err.Error(), "32 buckets") {
 			t.Errorf("one too many: %v", err)
 		}
-		apply(t, nodes[0], Request{Action: ActionBucket, Bucket: "bucket7", N: 1}) // one that has its own
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionBucket, Bucket: "bucket7", N: 1}) // one that has its own
 	})
 }
 
@@ -88,9 +89,9 @@ func TestABucketsNIsCancelled(t *testing.T) {
 			nodes = append(nodes, w.start(cfg, addrOf(i+1)))
 		}
 		w.awaitReady(time.Minute, nodes...)
-		apply(t, nodes[0], Request{Action: ActionBucket, Bucket: "b", N: 2})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionBucket, Bucket: "b", N: 2})
 		w.awaitEpoch(time.Minute, 2, nodes...)
-		apply(t, nodes[0], Request{Action: ActionBucket, Bucket: "b", N: 3})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionBucket, Bucket: "b", N: 3})
 		time.Sleep(time.Minute)
 		for _, n := range nodes {
 			e := n.Epochs()
@@ -99,7 +100,7 @@ func TestABucketsNIsCancelled(t *testing.T) {
 				t.Fatalf("%s goes on without being filled", n.cfg.Name)
 			}
 		}
-		apply(t, nodes[1], Request{Action: ActionCancel})
+		apply(t, nodes[1], epochs.Request{Action: epochs.ActionCancel})
 		w.awaitEpoch(time.Minute, 4, nodes...)
 		if n := nodes[2].Ring().Layout().NFor("b"); n != 2 {
 			t.Errorf("n=%d after the change was taken back", n)

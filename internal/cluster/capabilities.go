@@ -88,9 +88,9 @@ func (c *Cluster) counted() (out []ring.NodeID) {
 	if c.layout == nil {
 		return nil
 	}
-	out = c.state.waitedFor()
-	if c.decided != nil && c.decided.newest().Epoch > c.layout.Epoch {
-		for _, id := range c.decided.waitedFor() {
+	out = c.state.WaitedFor()
+	if c.decided != nil && c.decided.Newest().Epoch > c.layout.Epoch {
+		for _, id := range c.decided.WaitedFor() {
 			if !slices.Contains(out, id) {
 				out = append(out, id)
 			}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/paxos"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -22,10 +23,6 @@ func (e *ConflictError) Error() string {
 
 // Errors of Change.
 var (
-	// ErrUnderWay: another change has to end first. Nothing was changed.
-	ErrUnderWay = errors.New("another change is under way")
-	// ErrTooMany: too many epochs live, even for a removal.
-	ErrTooMany = errors.New("too many changes are under way")
 	// ErrNotPrepared: the change was made. This node goes by it when it is prepared, which takes longer than the caller
 	// waited.
 	ErrNotPrepared = errors.New("the change is decided, but this node is not prepared for it yet")
@@ -36,17 +33,17 @@ var (
 // voteTimeout bounds one message of the register.
 const voteTimeout = 2 * time.Second
 
-// planner makes the next layout from the newest one; live are all that live, oldest first.
-type planner func(newest ring.Layout, live []ring.Layout) (ring.Layout, error)
+// planFunc makes the next layout from the newest one; live are all that live, oldest first.
+type planFunc func(newest ring.Layout, live []ring.Layout) (ring.Layout, error)
 
 // Change decides the next epoch, and returns its layout once this node has adopted it. While another change is under way it
 // waits, and Progress names what waits; only members that are stopped for good are taken out at once, and the change that is
 // under way is taken back at once. Errors are plan's, with nothing changed, a *ConflictError, or wrap ErrRequest, ErrUnderWay or
 // ErrTooMany (nothing changed), ErrNoMajority or ErrNotPrepared.
-func (c *Cluster) Change(ctx context.Context, what string, plan planner) (ring.Layout, error) {
+func (c *Cluster) Change(ctx context.Context, what string, plan planFunc) (ring.Layout, error) {
 	for {
 		won, err := c.changeNow(ctx, plan)
-		if !errors.Is(err, ErrUnderWay) {
+		if !errors.Is(err, epochs.ErrUnderWay) {
 			return won, err
 		}
 		if err := c.awaitTurn(ctx, what); err != nil {
@@ -60,7 +57,7 @@ func (c *Cluster) awaitTurn(ctx context.Context, what string) error {
 	c.mu.Lock()
 	c.queue = append(c.queue, what)
 	c.mu.Unlock()
-	err := c.await(ctx, func() bool { return len(c.state.layouts) == 1 })
+	err := c.await(ctx, func() bool { return len(c.state.Layouts) == 1 })
 	c.mu.Lock()
 	i := slices.Index(c.queue, what)
 	c.queue = slices.Delete(c.queue, i, i+1)
@@ -70,31 +67,11 @@ func (c *Cluster) awaitTurn(ctx context.Context, what string) error {
 	}
 	p := c.Progress()
 	return fmt.Errorf("%w (epoch %d), and this one did not get its turn in time: nothing was changed. Ask again when the other one has ended, or take that back with `dunlin cancel`. It waits for those %s",
-		ErrUnderWay, p.Epoch, strings.Join(p.Waiting, "; "))
-}
-
-// mayFollow returns nil if a layout may be decided while older epochs live. With two ordinary changes at once, members would
-// have different ideas of who holds everything, and a newcomer might read by an epoch to which others write no more. Members
-// that are stopped for good cannot wait: what is under way may wait for them.
-func mayFollow(s epochState, next ring.Layout) error {
-	newest := s.newest()
-	removal := len(next.Removed) > len(newest.Removed) && !slices.ContainsFunc(next.Members, func(m ring.Member) bool {
-		_, known := newest.Member(m.ID)
-		return !known
-	})
-	back, err := newest.Back(s.layouts[0])
-	cancel := err == nil && back.Hash() == next.Hash()
-	switch {
-	case len(s.layouts) > 1 && !removal && !cancel:
-		return ErrUnderWay
-	case len(s.layouts) >= maxWithRemovals:
-		return fmt.Errorf("%w (epochs %d to %d)", ErrTooMany, s.layouts[0].Epoch, newest.Epoch)
-	}
-	return nil
+		epochs.ErrUnderWay, p.Epoch, strings.Join(p.Waiting, "; "))
 }
 
 // changeNow is Change without waiting for other changes.
-func (c *Cluster) changeNow(ctx context.Context, plan planner) (ring.Layout, error) {
+func (c *Cluster) changeNow(ctx context.Context, plan planFunc) (ring.Layout, error) {
 	select {
 	case c.changes <- struct{}{}:
 		defer func() { <-c.changes }()
@@ -102,27 +79,27 @@ func (c *Cluster) changeNow(ctx context.Context, plan planner) (ring.Layout, err
 		return ring.Layout{}, ctx.Err()
 	}
 	if err := c.mayVote(); err != nil {
-		return ring.Layout{}, refuse("%w", err)
+		return ring.Layout{}, epochs.Refuse("%w", err)
 	}
 	s := c.live()
-	next, err := plan(*s.newest(), s.layouts)
+	next, err := plan(*s.Newest(), s.Layouts)
 	if err != nil {
 		return ring.Layout{}, err
 	}
-	if err := mayFollow(s, next); err != nil {
+	if err := s.MayPropose(next); err != nil {
 		return ring.Layout{}, err
 	}
-	if next.Epoch != s.newest().Epoch+1 {
-		return ring.Layout{}, fmt.Errorf("a plan for epoch %d after epoch %d", next.Epoch, s.newest().Epoch)
+	if next.Epoch != s.Newest().Epoch+1 {
+		return ring.Layout{}, fmt.Errorf("a plan for epoch %d after epoch %d", next.Epoch, s.Newest().Epoch)
 	}
 	possible := func() error {
-		_, err := plan(*s.newest(), s.layouts)
-		if err == nil && slices.ContainsFunc(next.Removed, func(id ring.NodeID) bool { return !s.newest().IsRemoved(id) && c.Alive(id) }) {
+		_, err := plan(*s.Newest(), s.Layouts)
+		if err == nil && slices.ContainsFunc(next.Removed, func(id ring.NodeID) bool { return !s.Newest().IsRemoved(id) && c.Alive(id) }) {
 			err = errors.New("the member that it removes answers")
 		}
 		return err
 	}
-	res, err := c.decideNext(ctx, *s.newest(), next.Encode(), possible)
+	res, err := c.decideNext(ctx, *s.Newest(), next.Encode(), possible)
 	if err != nil {
 		return ring.Layout{}, err
 	}
@@ -146,9 +123,9 @@ func (c *Cluster) changeNow(ctx context.Context, plan planner) (ring.Layout, err
 }
 
 // tell has everybody whom the new epoch concerns ask for it at once; gossip would tell them later.
-func (c *Cluster) tell(s epochState, won ring.Layout) {
-	s.layouts = append(s.layouts[:len(s.layouts):len(s.layouts)], won)
-	for _, id := range s.waitedFor() {
+func (c *Cluster) tell(s epochs.State, won ring.Layout) {
+	s.Layouts = append(s.Layouts[:len(s.Layouts):len(s.Layouts)], won)
+	for _, id := range s.WaitedFor() {
 		if id != c.cfg.Self {
 			c.tellNews(id)
 		}
@@ -180,7 +157,7 @@ func (c *Cluster) decideNext(ctx context.Context, l ring.Layout, value []byte, p
 	if err != nil {
 		return paxos.Result{}, err
 	}
-	p.Unwanted = func(value []byte) bool { return c.outdated(l, value) }
+	p.Unwanted = func(value []byte) bool { return epochs.Outdated(l, value, c.Alive) }
 	pause := 20 * time.Millisecond
 	refusals := map[ring.NodeID]error{}
 	for {
@@ -204,15 +181,6 @@ func (c *Cluster) decideNext(ctx context.Context, l ring.Layout, value []byte, p
 			return paxos.Result{}, err
 		}
 	}
-}
-
-// outdated reports whether a layout after l gives up a member that answers, or takes in a node that does not. It was otherwise when somebody asked
-// for that, and no majority was there to decide it. What only that member and a lost one have acknowledged would be gone, and all would wait for
-// that node.
-func (c *Cluster) outdated(l ring.Layout, next []byte) bool {
-	n, err := ring.DecodeLayout(next)
-	return err == nil && (slices.ContainsFunc(n.Removed, func(id ring.NodeID) bool { return !l.IsRemoved(id) && c.Alive(id) }) ||
-		slices.ContainsFunc(n.Members, func(m ring.Member) bool { _, known := l.Member(m.ID); return !known && !c.Alive(m.ID) }))
 }
 
 type vote struct {

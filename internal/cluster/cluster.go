@@ -355,7 +355,7 @@ func (c *Cluster) run(ctx context.Context) {
 		}
 		if now := c.Epochs(); now != seen {
 			seen = now
-			events = append(events, Event{Kind: EventEpoch, Epoch: c.live().newest().Epoch})
+			events = append(events, Event{Kind: EventEpoch, Epoch: c.live().Newest().Epoch})
 		}
 		c.compareCapabilities()
 		c.publish()
@@ -425,7 +425,7 @@ func (c *Cluster) metaLocked() meta {
 	}
 	if c.layout != nil {
 		m.Epoch, m.Layout, m.Vote = c.layout.Epoch, c.layoutHash, c.layout.ClusterID
-		m.Progress = c.state.table[c.cfg.Self]
+		m.Progress = c.state.Table[c.cfg.Self]
 	}
 	return m
 }

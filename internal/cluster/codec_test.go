@@ -207,3 +207,16 @@ func TestLaterMessagesAreReadAsFarAsKnown(t *testing.T) {
 		t.Error("a vote of a later release is half read")
 	}
 }
+
+func FuzzJoin(f *testing.F) {
+	f.Add((&joinRequest{member: sampleVote().Founders[0], replace: true}).encode())
+	f.Fuzz(func(t *testing.T, b []byte) {
+		j, err := decodeJoin(b)
+		if err != nil {
+			return
+		}
+		if again, err := decodeJoin(j.encode()); err != nil || !reflect.DeepEqual(again, j) {
+			t.Fatalf("%+v came back as %+v, %v", j, again, err)
+		}
+	})
+}

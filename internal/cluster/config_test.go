@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 )
 
 func TestNewNamesTheWrongSetting(t *testing.T) {
@@ -65,7 +67,7 @@ func founderFiles(t *testing.T) (Config, map[string][]byte) {
 	s := cfg.State.(*memState)
 	v := newVote(&cfg, membersOf(w, "a", "b", "c"))
 	s.files[keyVote] = v.encode()
-	s.files[keyEpochs] = firstEpochs(v.layout()).encode()
+	s.files[keyEpochs] = epochs.First(v.layout()).Encode()
 	s.files[keyStarts] = encodeStarts([]uint64{1, 2, 3})
 	s.files[keySeen] = encodeSeen(nil)
 	s.files[keyPeers] = encodePeers([]peerRecord{{ID: nodeID("b"), Name: "b", RPCAddr: "b:8100", GossipAddr: addrOf(2), Weight: 1}})

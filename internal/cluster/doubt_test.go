@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -139,11 +140,11 @@ func TestAForcedRemovalGivesWayToADecidedEpoch(t *testing.T) {
 		w.lose([]*Cluster{a, nodes[1]}, nodes[2:]...)
 		disk.hook = func() {
 			s := a.decidedState()
-			next, err := s.newest().Next(ring.Change{Leave: []ring.NodeID{nodes[4].cfg.Self}})
+			next, err := s.Newest().Next(ring.Change{Leave: []ring.NodeID{nodes[4].cfg.Self}})
 			if err != nil {
 				t.Error(err)
 			}
-			s.layouts = append(s.layouts, next)
+			s.Layouts = append(s.Layouts, next)
 			go func() {
 				if err := a.note(s); err != nil {
 					t.Error(err)
@@ -171,7 +172,7 @@ func TestAForcedRemovalNeedsAllWhoAreLeft(t *testing.T) {
 		w.apart(nodes[:2], lost)
 		w.awaitDown(nodes[:2], lost...)
 		w.awaitDown(lost, a, b)
-		apply(t, lost[0], Request{Action: ActionUpdate, Node: "c", Weight: 2})
+		apply(t, lost[0], epochs.Request{Action: epochs.ActionUpdate, Node: "c", Weight: 2})
 		disk.hook = func() { w.apart(nodes[:1], nodes[1:2]) }
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
@@ -223,7 +224,7 @@ func (w *world) comeBackUnprepared(n int, majority bool) {
 	w.awaitWhole(time.Minute, nodes[1:]...)
 	ctx, cancel := context.WithTimeout(w.t.Context(), 20*time.Second)
 	defer cancel()
-	if _, err := lost[0].Apply(ctx, Request{Action: ActionUpdate, Node: "c", Weight: 2}); (err == nil) != majority {
+	if _, err := lost[0].Apply(ctx, epochs.Request{Action: epochs.ActionUpdate, Node: "c", Weight: 2}); (err == nil) != majority {
 		w.t.Errorf("the lost side decides: %v", err)
 	}
 	time.Sleep(time.Minute) // b hears of it
@@ -240,16 +241,16 @@ func TestAForcedRemovalDoesNotForgetWhoLeaves(t *testing.T) {
 		_, nodes := w.members(6)
 		left, lost, f := nodes[:2], nodes[2:5], nodes[5]
 		_, done := nodes[1].Begin() // which holds up the end of the leave
-		apply(t, nodes[0], Request{Action: ActionLeave, Node: "f"})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "f"})
 		w.await(time.Minute, "f leaves", func() bool { return f.Epochs().Changing() })
 		w.apart(left, nodes[2:])
 		w.awaitDown(left, nodes[2:]...)
 		w.awaitDown(nodes[2:], left...)
-		apply(t, lost[0], Request{Action: ActionRemove, Node: "a"})
+		apply(t, lost[0], epochs.Request{Action: epochs.ActionRemove, Node: "a"})
 		w.await(time.Minute, "f knows", func() bool { return f.Epochs().Newest().Epoch() == 3 })
 		w.lose([]*Cluster{f}, lost...)
 		done()
-		if _, err := nodes[0].Apply(t.Context(), forced("c,d,e")); !errors.Is(err, ErrRequest) || !strings.Contains(err.Error(), "f does not answer either") {
+		if _, err := nodes[0].Apply(t.Context(), forced("c,d,e")); !errors.Is(err, epochs.ErrRequest) || !strings.Contains(err.Error(), "f does not answer either") {
 			t.Errorf("without f: %v", err)
 		}
 		apply(t, nodes[0], forced("c,d,e,f"))
@@ -326,7 +327,7 @@ func TestAForcedRemovalIsNotMadeAfterTheOthersWereBack(t *testing.T) {
 				w.together()
 				w.awaitWhole(5*time.Minute, nodes...)
 				if decided {
-					_, err := nodes[1].Apply(t.Context(), Request{Action: ActionUpdate, Node: "b", Weight: 2})
+					_, err := nodes[1].Apply(t.Context(), epochs.Request{Action: epochs.ActionUpdate, Node: "b", Weight: 2})
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -391,7 +392,7 @@ func TestAForcedRemovalCanBeRepeatedOften(t *testing.T) {
 		w.awaitWhole(time.Minute, nodes...)
 		a, b := nodes[0], nodes[1]
 		w.lose(nodes[:2], nodes[2:]...)
-		for range 2 * maxWithRemovals {
+		for range 2 * epochs.MaxLive {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			_, _ = a.Apply(ctx, forced("c,d,e"))
 			cancel()

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 )
 
 // Changes, what takes them back, crashes and cuts come in random order. No
@@ -50,9 +52,9 @@ func (c *epochChaos) step() {
 		c.w.kill(n)
 		c.nodes[i] = nil
 	case op < 7:
-		go c.ask(n, Request{Action: ActionUpdate, Node: c.cfgs[c.rand.IntN(len(c.cfgs))].Name, Weight: 1 + c.rand.IntN(9)})
+		go c.ask(n, epochs.Request{Action: epochs.ActionUpdate, Node: c.cfgs[c.rand.IntN(len(c.cfgs))].Name, Weight: 1 + c.rand.IntN(9)})
 	case op == 7:
-		go c.ask(n, Request{Action: ActionCancel})
+		go c.ask(n, epochs.Request{Action: epochs.ActionCancel})
 	case op == 8 && other != nil && other != n:
 		c.w.apart([]*Cluster{n}, []*Cluster{other})
 	case op == 9:
@@ -60,7 +62,7 @@ func (c *epochChaos) step() {
 	}
 }
 
-func (c *epochChaos) ask(n *Cluster, req Request) error {
+func (c *epochChaos) ask(n *Cluster, req epochs.Request) error {
 	ctx, cancel := context.WithTimeout(c.w.t.Context(), 10*time.Second)
 	defer cancel()
 	_, err := n.Apply(ctx, req)
@@ -72,7 +74,7 @@ func (c *epochChaos) check() {
 		if n == nil {
 			continue
 		}
-		for _, l := range n.live().layouts {
+		for _, l := range n.live().Layouts {
 			if other, known := c.decided[l.Epoch]; known && other != l.Hash() {
 				c.w.t.Fatalf("seed %d: epoch %d has two layouts", c.seed, l.Epoch)
 			}
@@ -91,7 +93,7 @@ func (c *epochChaos) end() {
 	c.w.awaitWhole(3*time.Minute, c.nodes...)
 	for i, n := range c.nodes {
 		c.w.await(3*time.Minute, "a change", func() bool {
-			return c.ask(n, Request{Action: ActionUpdate, Node: "a", Weight: 20 + i}) == nil
+			return c.ask(n, epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 20 + i}) == nil
 		})
 	}
 	c.w.await(3*time.Minute, "its end", func() bool {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -42,7 +43,7 @@ func TestOfTwoChangesAtOnceOneWins(t *testing.T) {
 		results := make(chan result)
 		for i, weight := range []int{2, 3} {
 			go func() {
-				l, err := nodes[i].Apply(t.Context(), Request{Action: ActionUpdate, Node: "c", Weight: weight})
+				l, err := nodes[i].Apply(t.Context(), epochs.Request{Action: epochs.ActionUpdate, Node: "c", Weight: weight})
 				results <- result{l, err}
 			}()
 		}
@@ -65,10 +66,10 @@ func TestOnlyAMajorityChangesTheLayout(t *testing.T) {
 		w.apart(nodes[:1], nodes[1:])
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
-		if _, err := nodes[0].Apply(ctx, Request{Action: ActionUpdate, Node: "a", Weight: 5}); !errors.Is(err, ErrNoMajority) {
+		if _, err := nodes[0].Apply(ctx, epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 5}); !errors.Is(err, ErrNoMajority) {
 			t.Fatal(err)
 		}
-		l := apply(t, nodes[1], Request{Action: ActionUpdate, Node: "a", Weight: 2})
+		l := apply(t, nodes[1], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
 		if nodes[0].Ring().Epoch() != 1 || nodes[1].Epochs().Settled() != 1 {
 			t.Error("the split was no obstacle")
 		}
@@ -90,7 +91,7 @@ func TestAChangeIsCancelled(t *testing.T) {
 		d := w.start(cfg, addrOf(4))
 		w.await(time.Minute, "two epochs", func() bool { return d.Epochs() != nil })
 		before := nodes[0].Ring()
-		apply(t, nodes[0], Request{Action: ActionCancel})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionCancel})
 		w.awaitEpoch(2*time.Minute, 3, nodes...)
 		if ring.Moved(before, nodes[0].Ring()) != 0 {
 			t.Error("partitions moved")
@@ -113,7 +114,7 @@ func TestAJoinIsCancelledBeforeTheNodeIsPrepared(t *testing.T) {
 		d := w.start(cfg, addrOf(4))
 		w.await(time.Minute, "it is let in", func() bool { return nodes[0].Epochs().Changing() })
 		time.Sleep(5 * time.Second)
-		apply(t, nodes[0], Request{Action: ActionCancel})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionCancel})
 		time.Sleep(5 * time.Second)
 		may.Store(true)
 		w.awaitEpoch(2*time.Minute, 3, nodes...)
@@ -139,7 +140,7 @@ func TestAJoinIsCancelledWhileTheNodeIsDown(t *testing.T) {
 			return !slices.ContainsFunc(nodes, func(c *Cluster) bool { return !c.Epochs().Changing() })
 		})
 		w.kill(d)
-		apply(t, nodes[0], Request{Action: ActionCancel})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionCancel})
 		time.Sleep(time.Minute)
 		cfg.Fresh = false
 		d = w.start(cfg, addrOf(4))
@@ -152,19 +153,19 @@ func TestAJoinIsCancelledWhileTheNodeIsDown(t *testing.T) {
 func TestAMemberThatHasLeftIsNotWaitedForWhenOthersAreThrough(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		cfgs, nodes := w.four()
-		before := nodes[0].live().layouts[0]
-		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+		before := nodes[0].live().Layouts[0]
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 		w.awaitEpoch(time.Minute, 3, nodes[:3]...)
 		w.awaitText(time.Minute, nodes[3], "has left the cluster")
-		after := nodes[0].live().layouts[0]
+		after := nodes[0].live().Layouts[0]
 		w.kill(nodes[3])
 		w.kill(nodes[2])
 		time.Sleep(5 * time.Minute) // nobody tells of it any more
-		s := epochState{layouts: []ring.Layout{before, after}, settled: 3, table: progressTable{cfgs[3].Self: {3, 3, 2}}}
+		s := epochs.State{Layouts: []ring.Layout{before, after}, Settled: 3, Table: epochs.Table{cfgs[3].Self: {Ack: 3, Sync: 3, SyncAck: 2}}}
 		for _, cfg := range cfgs[:3] {
-			s.table[cfg.Self] = progress{3, 3, 3}
+			s.Table[cfg.Self] = epochs.Progress{Ack: 3, Sync: 3, SyncAck: 3}
 		}
-		if err := cfgs[2].State.Save(keyEpochs, s.encode()); err != nil { // as it may have been when it crashed
+		if err := cfgs[2].State.Save(keyEpochs, s.Encode()); err != nil { // as it may have been when it crashed
 			t.Fatal(err)
 		}
 		nodes[2] = w.start(cfgs[2], addrOf(3))
@@ -191,10 +192,10 @@ func TestAMemberLeavesOnceOthersKnowWhatItKnows(t *testing.T) {
 				}
 				d := w.start(cfgs[3], addrOf(4))
 				w.awaitWhole(time.Minute, nodes[0], nodes[1], nodes[2], d)
-				apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+				apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 				w.awaitWhole(time.Minute, nodes[:3]...)
 				if again {
-					apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
+					apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
 					w.awaitWhole(time.Minute, nodes[:3]...)
 				}
 				time.Sleep(time.Minute)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -154,7 +155,7 @@ func (w *world) four() (cfgs []Config, nodes []*Cluster) {
 	return cfgs, nodes
 }
 
-func apply(t *testing.T, c *Cluster, req Request) ring.Layout {
+func apply(t *testing.T, c *Cluster, req epochs.Request) ring.Layout {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -200,7 +201,7 @@ func TestNodesThatJoinAtOnceMakeOneEpoch(t *testing.T) {
 func TestAMemberLeaves(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, nodes := w.four()
-		apply(t, nodes[0], Request{Action: ActionLeave, Node: "c"})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "c"})
 		left := []*Cluster{nodes[0], nodes[1], nodes[3]}
 		w.awaitEpoch(time.Minute, 3, left...)
 		w.awaitText(time.Minute, nodes[2], "has left the cluster")
@@ -220,7 +221,7 @@ func TestWhoHasLeftCanBeStoppedAtOnce(t *testing.T) {
 		_, nodes := w.abc()
 		d := w.start(w.config("d", abc), addrOf(4))
 		w.await(time.Minute, "joining", func() bool { return d.Epochs() != nil })
-		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 		w.awaitText(time.Minute, d, "has left the cluster")
 		w.kill(d)
 		w.awaitEpoch(time.Minute, 3, nodes...)
@@ -233,7 +234,7 @@ func TestARemovedNodeIsRefused(t *testing.T) {
 		cfgs, nodes := w.four()
 		w.kill(nodes[3])
 		w.await(time.Minute, "dead", func() bool { return !nodes[0].Alive(cfgs[3].Self) })
-		apply(t, nodes[0], Request{Action: ActionRemove, Node: "d"})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionRemove, Node: "d"})
 		w.awaitEpoch(time.Minute, 3, nodes[:3]...)
 		d := w.start(cfgs[3], addrOf(4))
 		w.awaitText(time.Minute, d, "removed from the cluster")
@@ -246,12 +247,12 @@ func TestARemovedNodeIsRefused(t *testing.T) {
 func TestAMemberThatAnswersIsNotRemoved(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, nodes := w.abc()
-		for _, action := range []Action{ActionRemove, ActionReplace} {
-			if _, err := nodes[0].Apply(t.Context(), Request{Action: action, Node: "b"}); !errors.Is(err, ErrRequest) {
+		for _, action := range []epochs.Action{epochs.ActionRemove, epochs.ActionReplace} {
+			if _, err := nodes[0].Apply(t.Context(), epochs.Request{Action: action, Node: "b"}); !errors.Is(err, epochs.ErrRequest) {
 				t.Errorf("%s: %v", action, err)
 			}
 		}
-		if _, err := nodes[0].Apply(t.Context(), Request{Action: ActionLeave, Node: "x"}); !errors.Is(err, ErrRequest) {
+		if _, err := nodes[0].Apply(t.Context(), epochs.Request{Action: epochs.ActionLeave, Node: "x"}); !errors.Is(err, epochs.ErrRequest) {
 			t.Errorf("unknown: %v", err)
 		}
 		if nodes[0].Ring().Epoch() != 1 {
@@ -272,7 +273,7 @@ func TestAWipedMemberIsReplaced(t *testing.T) {
 				b := w.start(wiped, addrOf(2))
 				if !auto {
 					w.awaitText(time.Minute, b, "dunlin replace b", "--replace")
-					apply(t, nodes[2], Request{Action: ActionReplace, Node: "b"})
+					apply(t, nodes[2], epochs.Request{Action: epochs.ActionReplace, Node: "b"})
 				}
 				w.awaitEpoch(time.Minute, 2, nodes[0], b, nodes[2])
 				if got := b.Ring().Owned(wiped.Self); !slices.Equal(got, owned) {
@@ -297,7 +298,7 @@ func TestAWipedMemberIsReplacedBeforeItAsks(t *testing.T) {
 		var stored *memState
 		b := w.startWith(wiped, addrOf(2), func(*Cluster) { stored = wiped.State.(*memState).copy() })
 		w.await(time.Minute, "it is known", func() bool {
-			_, err := nodes[2].Apply(t.Context(), Request{Action: ActionReplace, Node: "b"})
+			_, err := nodes[2].Apply(t.Context(), epochs.Request{Action: epochs.ActionReplace, Node: "b"})
 			return err == nil
 		})
 		w.kill(b)
@@ -412,7 +413,7 @@ func TestNodesThatPrepareAnswerEachOther(t *testing.T) {
 		}
 		w.awaitReady(time.Minute, again...)
 		w.awaitWhole(time.Minute, again...)
-		apply(t, again[0], Request{Action: ActionUpdate, Node: "a", Weight: 3})
+		apply(t, again[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 3})
 		w.awaitEpoch(time.Minute, 3, again...)
 		if asked.Load() < 4 {
 			t.Errorf("%d of 4 prepared", asked.Load())
@@ -430,8 +431,8 @@ func TestANodeWithOtherPartitionsReplacesNobody(t *testing.T) {
 		b := w.start(wiped, addrOf(2))
 		w.awaitText(time.Minute, b, "partitions")
 		w.await(time.Minute, "the old one is dead", func() bool { return !nodes[0].Alive(nodes[1].cfg.Self) })
-		_, err := nodes[0].Apply(t.Context(), Request{Action: ActionReplace, Node: "b"})
-		if !errors.Is(err, ErrRequest) || !strings.Contains(err.Error(), "--partitions") {
+		_, err := nodes[0].Apply(t.Context(), epochs.Request{Action: epochs.ActionReplace, Node: "b"})
+		if !errors.Is(err, epochs.ErrRequest) || !strings.Contains(err.Error(), "--partitions") {
 			t.Error(err)
 		}
 	})
@@ -445,7 +446,7 @@ func TestACrashedMemberHoldsAChangeUp(t *testing.T) {
 				cfgs, nodes := w.four()
 				w.kill(nodes[3])
 				w.await(time.Minute, "dead", func() bool { return !nodes[0].Alive(cfgs[3].Self) })
-				apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 3})
+				apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 3})
 				time.Sleep(5 * time.Minute)
 				for _, n := range nodes[:3] {
 					if !n.Epochs().Changing() || n.Ready() != nil {
@@ -456,7 +457,7 @@ func TestACrashedMemberHoldsAChangeUp(t *testing.T) {
 					}
 				}
 				if removed {
-					apply(t, nodes[1], Request{Action: ActionRemove, Node: "d"})
+					apply(t, nodes[1], epochs.Request{Action: epochs.ActionRemove, Node: "d"})
 					w.awaitEpoch(2*time.Minute, 4, nodes[:3]...)
 					return
 				}
@@ -477,39 +478,5 @@ func TestAMemberWithoutItsFilesDoesNotGoOn(t *testing.T) {
 		d := w.start(cfgs[3], addrOf(4))
 		w.awaitText(time.Minute, d, "files were lost")
 		w.neverReady(time.Minute, d)
-	})
-}
-
-func TestEpochsAreReadStrictly(t *testing.T) {
-	l := ring.Layout{Epoch: 3, Cluster: "c", ClusterID: [16]byte{1}, Partitions: 8, N: 1, Members: []ring.Member{{ID: nodeID("a"), Name: "a", Weight: 1}}}
-	next := l
-	next.Epoch = 4
-	s := epochState{layouts: []ring.Layout{l, next}, settled: 3, table: progressTable{nodeID("a"): {4, 3, 3}}}
-	b := s.encode()
-	got, err := decodeEpochs(b)
-	if err != nil || got.settled != 3 || len(got.layouts) != 2 || got.table[nodeID("a")] != (progress{4, 3, 3}) {
-		t.Fatalf("%+v, %v", got, err)
-	}
-	for i := range b {
-		if _, err := decodeEpochs(b[:i]); err == nil {
-			t.Errorf("%d of %d bytes are taken", i, len(b))
-		}
-	}
-	for name, layouts := range map[string][]ring.Layout{"none": nil, "twice": {l, l}, "backward": {next, l}} {
-		if _, err := decodeEpochs(epochState{layouts: layouts}.encode()); err == nil {
-			t.Errorf("%s: taken", name)
-		}
-	}
-}
-
-func FuzzEpochs(f *testing.F) {
-	l := ring.Layout{Epoch: 1, Cluster: "c", ClusterID: [16]byte{1}, Partitions: 8, N: 1, Members: []ring.Member{{ID: nodeID("a"), Name: "a", Weight: 1}}}
-	f.Add(firstEpochs(l).encode())
-	f.Add((&joinRequest{member: l.Members[0], replace: true}).encode())
-	f.Fuzz(func(t *testing.T, b []byte) {
-		if s, err := decodeEpochs(b); err == nil && len(s.layouts) == 0 {
-			t.Error("no layout and no error")
-		}
-		_, _ = decodeJoin(b)
 	})
 }

@@ -2,13 +2,13 @@ package cluster
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -55,44 +55,13 @@ func decodeForce(b []byte) (m forceMessage, err error) {
 }
 
 // decidedState is the newest state that was decided, adopted here or not.
-func (c *Cluster) decidedState() epochState {
+func (c *Cluster) decidedState() epochs.State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.decided != nil && (len(c.state.layouts) == 0 || c.decided.newest().Epoch > c.state.newest().Epoch) {
-		return c.decided.clone()
+	if c.decided != nil && (len(c.state.Layouts) == 0 || c.decided.Newest().Epoch > c.state.Newest().Epoch) {
+		return c.decided.Clone()
 	}
-	return c.state.clone()
-}
-
-// plannedForce is the layout of those who are left when others, named by name or id, are given up. Who was leaving stays.
-func (c *Cluster) plannedForce(names []string, newest ring.Layout, live []ring.Layout) (ring.Layout, error) {
-	var lost []ring.NodeID
-	for _, name := range names {
-		m, known := findLive(live, name)
-		switch {
-		case !known:
-			return ring.Layout{}, refuse("no member is called %q; the members are %s", name, strings.Join(memberNames(newest), ", "))
-		case c.Alive(m.ID):
-			return ring.Layout{}, refuse("%s answers: a forced removal gives up members that are lost for good", m.Name)
-		case slices.Contains(lost, m.ID):
-			return ring.Layout{}, refuse("%s is named twice", m.Name)
-		}
-		lost = append(lost, m.ID)
-	}
-	var leaving []ring.Member
-	for _, id := range (epochState{layouts: live}).waitedFor() {
-		m, _ := findLive(live, id.String())
-		switch _, stays := newest.Member(id); {
-		case slices.Contains(lost, id):
-		case !c.Alive(id):
-			return ring.Layout{}, refuse("%s does not answer either: start it, or name it too if it is lost for good. Nobody that is left may miss a forced removal", m.Name)
-		case !stays: // it would promise nothing, and might go on with the lost side
-			leaving = append(leaving, m)
-		}
-	}
-	var lineage [16]byte
-	_, _ = rand.Read(lineage[:]) // never fails
-	return newest.Next(ring.Change{Remove: lost, Join: leaving, Lineage: lineage})
+	return c.state.Clone()
 }
 
 // force makes a forced removal. Errors wrap ErrRequest or ring.ErrInvalid, with nothing decided, or ErrNotPrepared.
@@ -106,38 +75,38 @@ func (c *Cluster) force(ctx context.Context, names []string) (ring.Layout, error
 		return ring.Layout{}, ctx.Err()
 	}
 	if err := c.mayDecide(); err != nil {
-		return ring.Layout{}, refuse("%w", err)
+		return ring.Layout{}, epochs.Refuse("%w", err)
 	}
 	if err := c.hearAll(ctx); err != nil {
 		return ring.Layout{}, err
 	}
 	s := c.decidedState()
-	next, err := c.plannedForce(names, *s.newest(), s.layouts)
+	next, err := c.planner().Force(names, s.Layouts)
 	if err != nil {
 		return ring.Layout{}, err
 	}
-	if len(next.Removed) == len(s.newest().Removed) { // the command is repeated
-		return *s.newest(), c.awaitForced(ctx, *s.newest())
+	if len(next.Removed) == len(s.Newest().Removed) { // the command is repeated
+		return *s.Newest(), c.awaitForced(ctx, *s.Newest())
 	}
-	if len(s.layouts) >= maxWithRemovals {
-		return ring.Layout{}, fmt.Errorf("%w (epochs %d to %d): %v", ErrTooMany, s.layouts[0].Epoch, s.newest().Epoch, c.Progress().Waiting)
+	if len(s.Layouts) >= epochs.MaxLive {
+		return ring.Layout{}, fmt.Errorf("%w (epochs %d to %d): %v", epochs.ErrTooMany, s.Layouts[0].Epoch, s.Newest().Epoch, c.Progress().Waiting)
 	}
-	if err := c.mayForce(*s.newest(), next); err != nil {
+	if err := c.mayForce(*s.Newest(), next); err != nil {
 		return ring.Layout{}, err
 	}
 	if older := c.withEarlierPrograms(next); len(older) > 0 {
-		return ring.Layout{}, refuse("%s would not wait until all have stored the removal: restart it with this release; if it has just started, ask again", strings.Join(older, ", "))
+		return ring.Layout{}, epochs.Refuse("%s would not wait until all have stored the removal: restart it with this release; if it has just started, ask again", strings.Join(older, ", "))
 	}
 	if err := c.gatherPromises(ctx, next); err != nil {
 		return ring.Layout{}, err
 	}
-	s.layouts = append(s.layouts, next)
+	s.Layouts = append(s.Layouts, next)
 	err = c.note(s)
-	if now := c.decidedState().newest(); now.Epoch >= next.Epoch && now.Hash() != next.Hash() { // heard of while this node promised
+	if now := c.decidedState().Newest(); now.Epoch >= next.Epoch && now.Hash() != next.Hash() { // heard of while this node promised
 		return ring.Layout{}, &ConflictError{*now}
 	}
 	if errors.Is(err, errOver) {
-		return ring.Layout{}, refuse("%w: ask again", err)
+		return ring.Layout{}, epochs.Refuse("%w: ask again", err)
 	}
 	c.offer(s) // which stores it again after an error, since it may be on the disk all the same
 	if err != nil {
@@ -147,7 +116,7 @@ func (c *Cluster) force(ctx context.Context, names []string) (ring.Layout, error
 	if err := c.awaitForced(ctx, next); err != nil {
 		return next, err
 	}
-	c.log.Warn("a majority of the members was given up by force", "op", "force", "epoch", next.Epoch, "lineage", lineageText(next.Lineages), "members", namesOf(next), "given_up", strings.Join(names, ","))
+	c.log.Warn("a majority of the members was given up by force", "op", "force", "epoch", next.Epoch, "lineage", lineageText(next.Lineages), "members", epochs.Names(next), "given_up", strings.Join(names, ","))
 	return next, nil
 }
 
@@ -160,14 +129,14 @@ func (c *Cluster) mayForce(now, next ring.Layout) error {
 	left := now
 	left.Members = slices.DeleteFunc(slices.Clone(now.Members), func(m ring.Member) bool { return next.IsRemoved(m.ID) })
 	if len(left.Members) > 0 {
-		return refuse("%s leaves the cluster, and cannot have others go on by force: ask one of %s", c.cfg.Name, namesOf(left))
+		return epochs.Refuse("%s leaves the cluster, and cannot have others go on by force: ask one of %s", c.cfg.Name, epochs.Names(left))
 	}
 	if r := c.Ring(); r != nil {
 		if _, holds := r.Layout().Member(c.cfg.Self); holds {
 			return nil
 		}
 	}
-	return refuse("%s has handed over what it held, and may have left the cluster: ask a member that has joined since. If there is none, restore the cluster from a backup", c.cfg.Name)
+	return epochs.Refuse("%s has handed over what it held, and may have left the cluster: ask a member that has joined since. If there is none, restore the cluster from a backup", c.cfg.Name)
 }
 
 // withEarlierPrograms names the members of a layout whose programs use a forced removal as soon as they hear of it.
@@ -185,8 +154,8 @@ func (c *Cluster) withEarlierPrograms(l ring.Layout) (names []string) {
 func (c *Cluster) hearAll(ctx context.Context) error {
 	var asked []ring.Member
 	known := c.decidedState()
-	for _, id := range known.waitedFor() {
-		if m, _ := findLive(known.layouts, id.String()); id != c.cfg.Self && c.Alive(id) {
+	for _, id := range known.WaitedFor() {
+		if m, _ := epochs.Find(known.Layouts, id.String()); id != c.cfg.Self && c.Alive(id) {
 			asked = append(asked, m)
 		}
 	}
@@ -195,14 +164,14 @@ func (c *Cluster) hearAll(ctx context.Context) error {
 		defer cancel()
 		s, err := c.askLive(ctx, m.ID)
 		if err == nil {
-			if err = c.await(ctx, func() bool { return c.heardLocked() >= s.newest().Epoch }); err != nil {
-				err = fmt.Errorf("epoch %d cannot be learnt here: %w", s.newest().Epoch, err)
+			if err = c.await(ctx, func() bool { return c.heardLocked() >= s.Newest().Epoch }); err != nil {
+				err = fmt.Errorf("epoch %d cannot be learnt here: %w", s.Newest().Epoch, err)
 			}
 		}
 		return err
 	})
 	if err != nil {
-		return refuse("all who are left have to tell which epochs they know: %s. Ask again in 20 s, and name those that are lost for good, too", strings.ReplaceAll(err.Error(), "\n", "; "))
+		return epochs.Refuse("all who are left have to tell which epochs they know: %s. Ask again in 20 s, and name those that are lost for good, too", strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	return nil
 }
@@ -210,7 +179,7 @@ func (c *Cluster) hearAll(ctx context.Context) error {
 // gatherPromises asks every member of a forced layout. All or none. It refuses if those that are left can decide without
 // force: a lost member may know of an epoch that was decided, and a vote would find that out.
 func (c *Cluster) gatherPromises(ctx context.Context, next ring.Layout) error {
-	now := c.decidedState().newest()
+	now := c.decidedState().Newest()
 	var voters atomic.Int32
 	failed := c.askAll(ctx, next.Members, func(ctx context.Context, m ring.Member) error {
 		votes, err := c.callForce(ctx, m.ID, &forceMessage{forcePromise, next})
@@ -223,9 +192,9 @@ func (c *Cluster) gatherPromises(ctx context.Context, next ring.Layout) error {
 		return nil
 	}
 	if failed == nil {
-		return refuse("%d of %d members are left and vote, which is a majority: remove the others one after another, without force", voters.Load(), len(now.Members))
+		return epochs.Refuse("%d of %d members are left and vote, which is a majority: remove the others one after another, without force", voters.Load(), len(now.Members))
 	}
-	return refuse("all who are left have to agree: %s. Ask again in 20 s, and name those that are lost for good, too", strings.ReplaceAll(failed.Error(), "\n", "; "))
+	return epochs.Refuse("all who are left have to agree: %s. Ask again in 20 s, and name those that are lost for good, too", strings.ReplaceAll(failed.Error(), "\n", "; "))
 }
 
 // callForce returns the answer to a message: whether a node that has promised has a vote, or whether one that has stored the removal uses it.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -57,7 +58,9 @@ func (w *world) goneOn() (cfgs []Config, nodes, left []*Cluster) {
 	return cfgs, nodes, left
 }
 
-func forced(names string) Request { return Request{Action: ActionRemove, Node: names, Force: true} }
+func forced(names string) epochs.Request {
+	return epochs.Request{Action: epochs.ActionRemove, Node: names, Force: true}
+}
 
 func TestAMajorityIsGivenUp(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
@@ -66,7 +69,7 @@ func TestAMajorityIsGivenUp(t *testing.T) {
 		w.lose(left, nodes[2:]...)
 		short, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		if _, err := nodes[0].Apply(short, Request{Action: ActionRemove, Node: "c"}); !errors.Is(err, ErrNoMajority) || !strings.Contains(err.Error(), "dunlin remove --force") {
+		if _, err := nodes[0].Apply(short, epochs.Request{Action: epochs.ActionRemove, Node: "c"}); !errors.Is(err, ErrNoMajority) || !strings.Contains(err.Error(), "dunlin remove --force") {
 			t.Fatalf("without a majority: %v", err)
 		}
 		now, then, err := nodes[1].Plan(forced("c,d,e"))
@@ -79,7 +82,7 @@ func TestAMajorityIsGivenUp(t *testing.T) {
 		}
 		w.awaitEpoch(2*time.Minute, 2, left...)
 		w.awaitReady(time.Minute, left...)
-		apply(t, nodes[1], Request{Action: ActionUpdate, Node: "a", Weight: 2}) // they decide by themselves again
+		apply(t, nodes[1], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2}) // they decide by themselves again
 		w.awaitEpoch(2*time.Minute, 3, left...)
 
 		// One comes back with its old disk. It is refused, also after a restart, and also out of reach of the others.
@@ -138,7 +141,7 @@ func TestALostSideThatRunsOnDragsNobodyBack(t *testing.T) {
 		w.awaitEpoch(2*time.Minute, 2, left...)
 		want := nodes[0].Ring().Layout().Hash()
 		for _, name := range []string{"a", "b"} {
-			apply(t, lost[0], Request{Action: ActionRemove, Node: name})
+			apply(t, lost[0], epochs.Request{Action: epochs.ActionRemove, Node: name})
 		}
 		w.await(2*time.Minute, "they have gone on", func() bool {
 			return !slices.ContainsFunc(lost, func(c *Cluster) bool { e := c.Epochs(); return e.Changing() || e.Base().Epoch() != 3 })
@@ -209,7 +212,7 @@ func TestAForcedRemovalDoesNotWaitForAChangeWithoutAMajority(t *testing.T) {
 		defer cancel()
 		ended := make(chan error, 1)
 		go func() {
-			_, err := nodes[0].Apply(ctx, Request{Action: ActionRemove, Node: "c"})
+			_, err := nodes[0].Apply(ctx, epochs.Request{Action: epochs.ActionRemove, Node: "c"})
 			ended <- err
 		}()
 		time.Sleep(5 * time.Second)
@@ -245,7 +248,7 @@ func TestForcedRemovalsAtOnceAreOne(t *testing.T) {
 		time.Sleep(time.Minute)
 		if errs[0] != nil && errs[1] != nil { // neither: each was promised to itself first
 			for _, err := range errs {
-				if !errors.Is(err, ErrRequest) {
+				if !errors.Is(err, epochs.ErrRequest) {
 					t.Error(err)
 				}
 			}
@@ -262,7 +265,7 @@ func TestForcedRemovalsThatAreRefused(t *testing.T) {
 		refusals := func(at *Cluster, texts map[string]string) {
 			t.Helper()
 			for names, text := range texts {
-				if _, err := at.Apply(t.Context(), forced(names)); !errors.Is(err, ErrRequest) || !strings.Contains(err.Error(), text) {
+				if _, err := at.Apply(t.Context(), forced(names)); !errors.Is(err, epochs.ErrRequest) || !strings.Contains(err.Error(), text) {
 					t.Errorf("%s: %v", names, err)
 				}
 			}
@@ -305,7 +308,7 @@ func TestAForcedRemovalThatNobodyElseStoredComesToNothing(t *testing.T) {
 				w.lose(nodes[2:4], nodes[4])
 				w.together()
 				w.awaitWhole(time.Minute, back...)
-				apply(t, back[1], Request{Action: ActionUpdate, Node: "c", Weight: 2}) // which needs the vote of b
+				apply(t, back[1], epochs.Request{Action: epochs.ActionUpdate, Node: "c", Weight: 2}) // which needs the vote of b
 				a, e := w.start(cfgs[0], addrOf(1)), w.start(cfgs[4], addrOf(5))
 				w.awaitEpoch(3*time.Minute, 2, append(slices.Clone(back), a, e)...)
 			})
@@ -326,24 +329,24 @@ func (w *world) lostProposer(n *Cluster, stored bool, lost ...string) {
 }
 
 // promisedTo has a node gather the promises for a forced removal, and returns what that would store next.
-func (w *world) promisedTo(n *Cluster, lost ...string) epochState {
+func (w *world) promisedTo(n *Cluster, lost ...string) epochs.State {
 	w.t.Helper()
 	s := w.planned(n, lost...)
-	if err := n.gatherPromises(w.t.Context(), *s.newest()); err != nil {
+	if err := n.gatherPromises(w.t.Context(), *s.Newest()); err != nil {
 		w.t.Fatal(err)
 	}
 	return s
 }
 
 // planned is what a node would store next if it had the promises for a forced removal.
-func (w *world) planned(n *Cluster, lost ...string) epochState {
+func (w *world) planned(n *Cluster, lost ...string) epochs.State {
 	w.t.Helper()
 	s := n.decidedState()
-	next, err := n.plannedForce(lost, *s.newest(), s.layouts)
+	next, err := n.planner().Force(lost, s.Layouts)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	s.layouts = append(s.layouts, next)
+	s.Layouts = append(s.Layouts, next)
 	return s
 }
 
@@ -380,7 +383,7 @@ func TestAChangeUnderWayIsForcedToo(t *testing.T) {
 		_, nodes := w.members(5)
 		left := nodes[:2]
 		w.lose(nodes[:4], nodes[4])
-		apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 3}) // it waits for e
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 3}) // it waits for e
 		w.await(time.Minute, "all know it", func() bool {
 			return !slices.ContainsFunc(nodes[:4], func(c *Cluster) bool { return c.Epochs().Newest().Epoch() != 2 })
 		})

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -94,20 +95,20 @@ func (c *forceChaos) step() {
 		}
 	case op == 12:
 		if names := c.silent(n); len(names) > 0 {
-			go c.ask(n, Request{Action: ActionRemove, Node: names[c.rand.IntN(len(names))]})
+			go c.ask(n, epochs.Request{Action: epochs.ActionRemove, Node: names[c.rand.IntN(len(names))]})
 		}
 	case op > 14:
 		c.blocked[i].Store(!c.blocked[i].Load())
 	case op == 13:
-		go c.ask(n, Request{Action: ActionLeave, Node: c.cfgs[c.rand.IntN(len(c.cfgs))].Name})
+		go c.ask(n, epochs.Request{Action: epochs.ActionLeave, Node: c.cfgs[c.rand.IntN(len(c.cfgs))].Name})
 	default:
-		go c.ask(n, Request{Action: ActionUpdate, Node: "a", Weight: 1 + c.rand.IntN(9)})
+		go c.ask(n, epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 1 + c.rand.IntN(9)})
 	}
 }
 
 // silent are the members that do not answer a node.
 func (c *forceChaos) silent(n *Cluster) (names []string) {
-	for _, m := range n.decidedState().newest().Members {
+	for _, m := range n.decidedState().Newest().Members {
 		if !n.Alive(m.ID) {
 			names = append(names, m.Name)
 		}
@@ -115,7 +116,7 @@ func (c *forceChaos) silent(n *Cluster) (names []string) {
 	return names
 }
 
-func (c *forceChaos) ask(n *Cluster, req Request) error {
+func (c *forceChaos) ask(n *Cluster, req epochs.Request) error {
 	ctx, cancel := context.WithTimeout(c.w.t.Context(), 10*time.Second)
 	defer cancel()
 	_, err := n.Apply(ctx, req)
@@ -126,8 +127,8 @@ func (c *forceChaos) ask(n *Cluster, req Request) error {
 func (c *forceChaos) onDisk(i int) (newest ring.Layout) {
 	for _, name := range []string{keyEpochs, keyHeard} {
 		raw, _ := c.cfgs[i].State.Load(name)
-		if s, err := decodeEpochs(raw); err == nil && s.newest().Epoch > newest.Epoch {
-			newest = *s.newest()
+		if s, err := epochs.Decode(raw); err == nil && s.Newest().Epoch > newest.Epoch {
+			newest = *s.Newest()
 		}
 	}
 	return newest
@@ -145,7 +146,7 @@ func (c *forceChaos) check() {
 			}
 		}
 		if n != nil {
-			ids := n.live().newest().Lineages
+			ids := n.live().Newest().Lineages
 			for k, id := range ids {
 				c.used[id] = c.used[id] || k == len(ids)-1
 			}
@@ -174,9 +175,9 @@ func (c *forceChaos) end() {
 	}
 	time.Sleep(3 * time.Minute)
 	c.check()
-	newest := c.nodes[0].live().newest()
+	newest := c.nodes[0].live().Newest()
 	for _, n := range c.nodes {
-		if l := n.live().newest(); len(l.Lineages) > len(newest.Lineages) || len(l.Lineages) == len(newest.Lineages) && l.Epoch > newest.Epoch {
+		if l := n.live().Newest(); len(l.Lineages) > len(newest.Lineages) || len(l.Lineages) == len(newest.Lineages) && l.Epoch > newest.Epoch {
 			newest = l
 		}
 	}
@@ -186,7 +187,7 @@ func (c *forceChaos) end() {
 	for i, n := range c.nodes {
 		if _, is := newest.Member(n.cfg.Self); is {
 			c.w.await(3*time.Minute, fmt.Sprintf("seed %d: a change by %s", c.seed, n.cfg.Name), func() bool {
-				return c.ask(n, Request{Action: ActionUpdate, Node: newest.Members[0].Name, Weight: 20 + i}) == nil && n.Ready() == nil
+				return c.ask(n, epochs.Request{Action: epochs.ActionUpdate, Node: newest.Members[0].Name, Weight: 20 + i}) == nil && n.Ready() == nil
 			})
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -29,7 +30,7 @@ func (w *world) leaverAndLost(ready bool, told func(nodes []*Cluster)) (cfgs []C
 	w.awaitWhole(time.Minute, nodes...)
 	w.awaitVoters(nodes...)
 	_, done = nodes[1].Begin()
-	apply(w.t, nodes[0], Request{Action: ActionLeave, Node: "f"})
+	apply(w.t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "f"})
 	w.await(time.Minute, "f leaves", func() bool { return nodes[5].Epochs().Changing() && nodes[1].Epochs().Changing() })
 	left, lost := []*Cluster{nodes[0], nodes[1], nodes[5]}, nodes[2:5]
 	w.apart(left, lost)
@@ -53,7 +54,7 @@ func TestAForcedRemovalNeedsWhoLeaves(t *testing.T) {
 		w.together()
 		w.apart(nodes[:2], nodes[2:])
 		w.awaitWhole(time.Minute, nodes[2:]...)
-		apply(t, lost[0], Request{Action: ActionRemove, Node: "a"})
+		apply(t, lost[0], epochs.Request{Action: epochs.ActionRemove, Node: "a"})
 		w.await(time.Minute, "f goes along", func() bool { return nodes[5].Epochs().Newest().Epoch() == 3 })
 		done()
 		w.together()
@@ -76,7 +77,7 @@ func TestWhoLeavesMayHoldAForcedRemoval(t *testing.T) {
 		w.together()
 		w.awaitDown(nodes[1:5], a, f)
 		w.awaitWhole(time.Minute, lost...)
-		apply(t, lost[0], Request{Action: ActionRemove, Node: "a"})
+		apply(t, lost[0], epochs.Request{Action: epochs.ActionRemove, Node: "a"})
 		time.Sleep(time.Minute) // b hears of it
 		f = w.start(cfgs[5], addrOf(6))
 		w.awaitText(time.Minute, lost[0], "left behind")
@@ -101,7 +102,7 @@ func TestAForcedRemovalTakesBackALeaveThatHasEnded(t *testing.T) {
 		if err := f.note(s); err != nil {
 			t.Fatal(err)
 		}
-		f.hear(epochState{layouts: s.layouts[1:2]})
+		f.hear(epochs.State{Layouts: s.Layouts[1:2]})
 		w.await(time.Minute, "f has heard that", func() bool { return f.Epochs() == nil })
 		if f.Gone() {
 			t.Error("f may be stopped")
@@ -115,7 +116,7 @@ func TestWhoLeavesGoesOnWhenNobodyElseIsLeft(t *testing.T) {
 		_, nodes := w.abc()
 		_, done := nodes[1].Begin()
 		defer done()
-		apply(t, nodes[1], Request{Action: ActionLeave, Node: "a"})
+		apply(t, nodes[1], epochs.Request{Action: epochs.ActionLeave, Node: "a"})
 		w.await(time.Minute, "a leaves", func() bool { return nodes[0].Epochs().Changing() })
 		w.lose(nodes[:1], nodes[1:]...)
 		apply(t, nodes[0], forced("b,c"))
@@ -129,12 +130,12 @@ func TestWhoMayHaveLeftDoesNotGoOnByForce(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, nodes := w.abc()
 		a := nodes[0]
-		apply(t, nodes[1], Request{Action: ActionLeave, Node: "a"})
+		apply(t, nodes[1], epochs.Request{Action: epochs.ActionLeave, Node: "a"})
 		for a.Ring().Epoch() == 1 {
 			time.Sleep(time.Millisecond)
 		}
 		w.lose(nodes[:1], nodes[1:]...)
-		if _, err := a.Apply(t.Context(), forced("b,c")); !errors.Is(err, ErrRequest) || !strings.Contains(err.Error(), "may have left") {
+		if _, err := a.Apply(t.Context(), forced("b,c")); !errors.Is(err, epochs.ErrRequest) || !strings.Contains(err.Error(), "may have left") {
 			t.Error(err)
 		}
 	})

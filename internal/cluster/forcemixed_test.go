@@ -35,7 +35,7 @@ func TestAForcedRemovalOfAnEarlierProgram(t *testing.T) {
 		w.lose(left, nodes[3:]...)
 		a := left[0]
 		s := a.decidedState()
-		next, err := a.plannedForce([]string{"d", "e", "f", "g"}, *s.newest(), s.layouts)
+		next, err := a.planner().Force([]string{"d", "e", "f", "g"}, s.Layouts)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -52,7 +52,7 @@ func TestAForcedRemovalOfAnEarlierProgram(t *testing.T) {
 				n.mu.Unlock()
 			}
 		}
-		s.layouts = append(s.layouts, next)
+		s.Layouts = append(s.Layouts, next)
 		if err := a.note(s); err != nil {
 			t.Fatal(err)
 		}

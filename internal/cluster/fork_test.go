@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/paxos"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -130,7 +131,7 @@ func TestALateVoteOfTheLostSideCountsForNothing(t *testing.T) {
 		t.Run(kind.String(), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				_, nodes, left := w.goneOn()
-				theirs := *nodes[2].live().newest()
+				theirs := *nodes[2].live().Newest()
 				theirs.Epoch = 3
 				late := paxos.Request{Kind: kind, Epoch: 3, Ballot: paxos.Ballot{Counter: 1, Proposer: [16]byte{1}}, Value: theirs.Encode()}
 				for _, n := range left {
@@ -138,7 +139,7 @@ func TestALateVoteOfTheLostSideCountsForNothing(t *testing.T) {
 						t.Errorf("%s votes for it", n.cfg.Name)
 					}
 				}
-				apply(t, left[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
+				apply(t, left[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
 				w.awaitEpoch(time.Minute, 3, left...)
 			})
 		})
@@ -150,18 +151,18 @@ func TestAForcedRemovalTakesBackALeave(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, nodes := w.members(5)
 		a, b := nodes[0], nodes[1]
-		apply(t, b, Request{Action: ActionLeave, Node: "a"})
+		apply(t, b, epochs.Request{Action: epochs.ActionLeave, Node: "a"})
 		for _, n := range nodes[2:] {
 			w.kill(n)
 		}
 		w.awaitDown([]*Cluster{a, b}, nodes[2:]...)
 		w.await(time.Minute, "a has heard that it leaves", func() bool { return a.Epochs() != nil && a.Epochs().Newest().Epoch() == 2 })
-		if _, err := a.Apply(t.Context(), forced("c,d,e")); !errors.Is(err, ErrRequest) || !strings.Contains(err.Error(), "ask one of b") {
+		if _, err := a.Apply(t.Context(), forced("c,d,e")); !errors.Is(err, epochs.ErrRequest) || !strings.Contains(err.Error(), "ask one of b") {
 			t.Error(err)
 		}
 		apply(t, b, forced("c,d,e"))
 		w.awaitEpoch(2*time.Minute, 3, a, b)
-		apply(t, b, Request{Action: ActionLeave, Node: "a"})
+		apply(t, b, epochs.Request{Action: epochs.ActionLeave, Node: "a"})
 		w.await(2*time.Minute, "b is alone", func() bool { return !b.Epochs().Changing() && b.Epochs().Base().Epoch() == 4 })
 		w.awaitText(time.Minute, a, "this node has left the cluster (epoch 4)")
 	})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -27,20 +28,20 @@ func samples() []struct {
 	again func([]byte) ([]byte, error)
 } {
 	full, vote := sampleMeta(), sampleVote()
-	full.Progress = progress{300, 200, 100}
+	full.Progress = epochs.Progress{Ack: 300, Sync: 200, SyncAck: 100}
 	layout := vote.layout()
 	peers := []peerRecord{
 		{ID: nodeID("b"), Name: "b", HTTPAddr: "h:1", RPCAddr: "r:1", GossipAddr: "g:1", Zone: "z", Weight: 3, Start: 1 << 63, Capabilities: CapRetries},
 		{ID: nodeID("c"), Name: "c"},
 	}
 	seen := map[ring.NodeID]uint64{nodeID("b"): 300, nodeID("a"): 1<<64 - 1}
-	table := progressTable{nodeID("b"): {3, 2, 1}, nodeID("a"): {1 << 40, 300, 0}}
+	table := epochs.Table{nodeID("b"): {Ack: 3, Sync: 2, SyncAck: 1}, nodeID("a"): {Ack: 1 << 40, Sync: 300, SyncAck: 0}}
 	h := hello{
 		ID: nodeID("a"), Cluster: "dunlin", ClusterID: digest{4}, Starts: []uint64{1, 1 << 63}, Lineages: [][16]byte{{1}, {2}},
 		Journal: true, Frame: 300, AtStarts: []uint64{1 << 63, 300},
 	}
 	whole := *sampleBody()
-	whole.Progress = table.encode()
+	whole.Progress = table.Encode()
 	return []struct {
 		name  string
 		bytes []byte
@@ -59,8 +60,8 @@ func samples() []struct {
 		{"peers", encodePeers(peers), again(decodePeers, encodePeers)},
 		{"no peers", encodePeers(nil), again(decodePeers, encodePeers)},
 		{"capabilities", encodeCapabilities(peers), again(decodeCapabilities, encodeCapabilities)},
-		{"progress", table.encode(), again(decodeProgress, progressTable.encode)},
-		{"epochs", epochState{layouts: []ring.Layout{layout}, settled: 1, table: table}.encode(), again(decodeEpochs, epochState.encode)},
+		{"progress", table.Encode(), again(epochs.DecodeTable, epochs.Table.Encode)},
+		{"epochs", epochs.State{Layouts: []ring.Layout{layout}, Settled: 1, Table: table}.Encode(), again(epochs.Decode, epochs.State.Encode)},
 		{"frame", frameMessage{start: 1 << 63, frame: 300}.encode(), again(decodeFrame, frameMessage.encode)},
 		{"join", (&joinRequest{member: vote.Founders[0], replace: true}).encode(), again(decodeJoin, func(j joinRequest) []byte { return j.encode() })},
 		{"promise", (&promise{proposer: nodeID("a"), layout: layout}).encode(), again(decodePromise, (*promise).encode)},

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -78,24 +79,15 @@ func (c *Cluster) cast(v *voteBody) error {
 func (c *Cluster) found(l ring.Layout) error {
 	c.epochMu.Lock()
 	defer c.epochMu.Unlock()
-	if len(c.live().layouts) > 0 {
+	if len(c.live().Layouts) > 0 {
 		return nil // learnt from another founder meanwhile
 	}
-	if err := c.install(firstEpochs(l)); err != nil {
+	if err := c.install(epochs.First(l)); err != nil {
 		return err
 	}
 	c.belongs()
 	c.log.Info("the cluster is founded", "op", "found", "epoch", l.Epoch, "cluster", digest(l.ClusterID), "members", len(l.Members))
 	return nil
-}
-
-// firstEpochs is the state with a first layout: nothing came before it, so all have come all the way.
-func firstEpochs(l ring.Layout) epochState {
-	s := epochState{layouts: []ring.Layout{l}, settled: l.Epoch, table: progressTable{}}
-	for _, m := range l.Members {
-		s.table[m.ID] = progress{l.Epoch, l.Epoch, l.Epoch}
-	}
-	return s
 }
 
 func (c *Cluster) decide() decision {
@@ -120,7 +112,7 @@ func (c *Cluster) checkFork() {
 	fork := ""
 	for _, id := range slices.SortedFunc(maps.Keys(c.peers), ring.NodeID.Compare) {
 		p := c.peers[id]
-		if !p.alive || !c.state.member(id) || p.meta.Epoch != c.layout.Epoch || p.meta.Layout == c.layoutHash || p.meta.Start == c.copies[id].start {
+		if !p.alive || !c.state.Member(id) || p.meta.Epoch != c.layout.Epoch || p.meta.Layout == c.layoutHash || p.meta.Start == c.copies[id].start {
 			continue
 		}
 		if p.seen == p.meta.Layout && p.ours || p.seen != p.meta.Layout && len(c.layout.Encode()) > maxLayoutLen {

@@ -128,7 +128,7 @@ func (c *Cluster) tellFrames(ctx context.Context) {
 	c.before, c.latest = c.latest, m.frame
 	starts := map[ring.NodeID]uint64{}
 	for id, p := range c.peers {
-		if p.alive && !p.telling && (p.told < m.frame || p.toldStart != p.Start || time.Since(p.toldAt) > tellAgain) && c.state.member(id) {
+		if p.alive && !p.telling && (p.told < m.frame || p.toldStart != p.Start || time.Since(p.toldAt) > tellAgain) && c.state.Member(id) {
 			p.telling, starts[id] = true, p.Start
 		}
 	}

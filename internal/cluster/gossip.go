@@ -261,7 +261,7 @@ func (c *Cluster) bodyNow() *body {
 		if b.Layout = c.layout.Encode(); len(b.Layout) > maxLayoutLen {
 			b.Layout = nil
 		}
-		b.Progress = c.state.table.encode()
+		b.Progress = c.state.Table.Encode()
 	}
 	return b
 }

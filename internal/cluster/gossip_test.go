@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 )
 
 const abcd = abc + ",d@10.0.0.4:7000"
@@ -235,7 +237,7 @@ func TestTwoLayoutsOfOneEpochAreSeen(t *testing.T) {
 		n[3].Kill()
 		l := n[3].Ring().Layout()
 		l.N = 2
-		cfgs[3].State.(*memState).files[keyEpochs] = firstEpochs(l).encode()
+		cfgs[3].State.(*memState).files[keyEpochs] = epochs.First(l).Encode()
 		n[3] = w.start(cfgs[3], addrOf(4))
 		w.awaitText(time.Minute, n[0], "node d holds another layout of epoch 1")
 		w.awaitText(time.Minute, n[3], "holds another layout of epoch 1")

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -20,10 +21,10 @@ var errOver = errors.New("the forced removal came to nothing")
 
 // pendingLocked is the layout of a forced removal that this node has stored and does not use yet; nil: none. mu is held.
 func (c *Cluster) pendingLocked() *ring.Layout {
-	if c.decided == nil || c.layout == nil || c.decided.newest().Kinship(*c.layout) != ring.Descendant {
+	if c.decided == nil || c.layout == nil || c.decided.Newest().Kinship(*c.layout) != ring.Descendant {
 		return nil
 	}
-	return c.decided.newest()
+	return c.decided.Newest()
 }
 
 // consent returns nil if this node may store a forced removal: it has promised that, still knows just the epochs before it, and hears none of
@@ -32,7 +33,7 @@ func (c *Cluster) consent(l ring.Layout) error {
 	c.mu.Lock()
 	p := c.promise
 	c.mu.Unlock()
-	known := c.decidedState().newest()
+	known := c.decidedState().Newest()
 	switch {
 	case p == nil || p.layout.Hash() != l.Hash():
 		return errOver
@@ -48,8 +49,8 @@ func (c *Cluster) consent(l ring.Layout) error {
 // givenUp are those that this node still counts on, and that a forced removal gives up by itself or with what it builds on.
 func (c *Cluster) givenUp(l ring.Layout) (lost []ring.Member) {
 	s := c.live()
-	for _, id := range s.waitedFor() {
-		if m, _ := findLive(s.layouts, id.String()); l.IsRemoved(id) {
+	for _, id := range s.WaitedFor() {
+		if m, _ := epochs.Find(s.Layouts, id.String()); l.IsRemoved(id) {
 			lost = append(lost, m)
 		}
 	}
@@ -83,7 +84,7 @@ func goesBy(own *ring.Layout, removal ring.Layout) bool {
 // has reports whether this node has stored a forced removal.
 func (c *Cluster) has(l ring.Layout) bool {
 	s := c.decidedState()
-	return len(s.layouts) > 0 && goesBy(s.newest(), l)
+	return len(s.Layouts) > 0 && goesBy(s.Newest(), l)
 }
 
 // holds returns nil if this node has stored a forced removal, which it first asks the sender for, and tells whether it uses it.
@@ -202,10 +203,10 @@ func (c *Cluster) forget(l ring.Layout) error {
 	c.voteMu.Lock()
 	defer c.voteMu.Unlock()
 	c.mu.Lock()
-	pending, before := c.pendingLocked(), c.state.clone()
-	if pending != nil && len(c.decided.layouts) > 1 {
-		before = c.decided.clone()
-		before.layouts = before.layouts[:len(before.layouts)-1]
+	pending, before := c.pendingLocked(), c.state.Clone()
+	if pending != nil && len(c.decided.Layouts) > 1 {
+		before = c.decided.Clone()
+		before.Layouts = before.Layouts[:len(before.Layouts)-1]
 	}
 	c.mu.Unlock()
 	if pending == nil || pending.Hash() != l.Hash() {
@@ -214,7 +215,7 @@ func (c *Cluster) forget(l ring.Layout) error {
 	if err := c.setPromise(nil); err != nil { // others may still have the removal, and tell of it
 		return err
 	}
-	if err := c.cfg.State.Save(keyHeard, before.encode()); err != nil {
+	if err := c.cfg.State.Save(keyHeard, before.Encode()); err != nil {
 		return fmt.Errorf("forgetting a forced removal: %w", err)
 	}
 	c.mu.Lock()
@@ -242,7 +243,7 @@ func (c *Cluster) awaitForced(ctx context.Context, l ring.Layout) error {
 	case err != nil:
 		return fmt.Errorf("the removal waits until all who are left have stored it: start those that do not answer, or ask again and name them, too: %w", err)
 	}
-	return refuse("%w: a member that is left hears those that were named, or went on with them. If they are stopped, ask again", errOver)
+	return epochs.Refuse("%w: a member that is left hears those that were named, or went on with them. If they are stopped, ask again", errOver)
 }
 
 // askAll asks members at once, and returns what those say that refuse or do not answer.

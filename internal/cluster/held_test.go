@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -117,7 +118,7 @@ func TestAForcedRemovalThatIsBeingStoredIsNotRefused(t *testing.T) {
 		answer := make(chan error, 1)
 		disk.hook = func() {
 			go func() {
-				_, err := b.holds(t.Context(), a.cfg.Self, *s.newest())
+				_, err := b.holds(t.Context(), a.cfg.Self, *s.Newest())
 				answer <- err
 			}()
 			for range 10000 { // it gets as far as it can
@@ -164,14 +165,14 @@ func TestAForcedRemovalIsMadeWithTheNextOne(t *testing.T) {
 }
 
 // crossedRemovals are forced removals that two operators ask of a and b at once. The promises cross, so that each of the two can store its own.
-func (w *world) crossedRemovals(a, b *Cluster, lost ...string) (one, two epochState) {
+func (w *world) crossedRemovals(a, b *Cluster, lost ...string) (one, two epochs.State) {
 	w.t.Helper()
 	one, two = w.planned(a, lost...), w.planned(b, lost...)
 	for _, p := range []struct {
 		by, of *Cluster
-		s      epochState
+		s      epochs.State
 	}{{a, b, one}, {b, a, two}, {a, a, one}, {b, b, two}} {
-		if _, err := p.by.callForce(w.t.Context(), p.of.cfg.Self, &forceMessage{forcePromise, *p.s.newest()}); err != nil {
+		if _, err := p.by.callForce(w.t.Context(), p.of.cfg.Self, &forceMessage{forcePromise, *p.s.Newest()}); err != nil {
 			w.t.Fatal(err)
 		}
 	}
@@ -185,7 +186,7 @@ func TestTwoForcedRemovalsAtOnceHoldUpNobody(t *testing.T) {
 		a, b := nodes[0], nodes[1]
 		w.lose(nodes[:2], nodes[2:]...)
 		one, two := w.crossedRemovals(a, b, "c", "d", "e")
-		for n, s := range map[*Cluster]epochState{a: one, b: two} {
+		for n, s := range map[*Cluster]epochs.State{a: one, b: two} {
 			if err := n.note(s); err != nil {
 				t.Fatal(err)
 			}
@@ -211,7 +212,7 @@ func TestAnotherForcedRemovalDoesNotKeepAMemberFromItsOwn(t *testing.T) {
 			w.lose(nodes[:2], nodes[2:]...)
 			one, two := w.crossedRemovals(a, b, "c", "d", "e")
 			w.apart(nodes[:1], nodes[1:2])
-			for n, s := range map[*Cluster]epochState{a: one, b: two} {
+			for n, s := range map[*Cluster]epochs.State{a: one, b: two} {
 				if err := n.note(s); err != nil {
 					t.Fatal(err)
 				}
@@ -276,10 +277,10 @@ func TestAMemberThatHearsOfAnotherForcedRemovalForgetsItsOwn(t *testing.T) {
 		a, b, c := nodes[0], nodes[1], nodes[2]
 		w.lose(nodes[:3], nodes[3:]...)
 		one, two := w.promisedTo(a, "d", "e", "f", "g"), w.planned(b, "d", "e", "f", "g")
-		if _, err := b.callForce(t.Context(), b.cfg.Self, &forceMessage{forcePromise, *two.newest()}); err != nil {
+		if _, err := b.callForce(t.Context(), b.cfg.Self, &forceMessage{forcePromise, *two.Newest()}); err != nil {
 			t.Fatal(err)
 		}
-		for n, s := range map[*Cluster]epochState{a: one, b: two} {
+		for n, s := range map[*Cluster]epochs.State{a: one, b: two} {
 			if err := n.note(s); err != nil {
 				t.Fatal(err)
 			}

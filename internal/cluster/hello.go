@@ -235,8 +235,8 @@ func (c *Cluster) verifyLineage(id ring.NodeID, h *hello) error {
 	switch ring.KinshipOf(h.Lineages, *own) {
 	case ring.Ancestor:
 		// A member of an older epoch leaves: what it holds has still to be had from it.
-		if s := c.live(); !s.member(id) || c.isRemoved(id) {
-			return fmt.Errorf("%w: node %s, when a majority was given up by force (epoch %d, lineage %s); what its disk holds is never merged back; bring it back with an empty directory as a new node", ErrRemoved, id, s.newest().Epoch, lineageText(*own))
+		if s := c.live(); !s.Member(id) || c.isRemoved(id) {
+			return fmt.Errorf("%w: node %s, when a majority was given up by force (epoch %d, lineage %s); what its disk holds is never merged back; bring it back with an empty directory as a new node", ErrRemoved, id, s.Newest().Epoch, lineageText(*own))
 		}
 	case ring.Apart:
 		return fmt.Errorf("%w: %s there, %s here", ErrApart, lineageText(h.Lineages), lineageText(*own))

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -248,7 +249,7 @@ func TestCopiesOfDifferentMomentsArePutBackTogether(t *testing.T) {
 		putBack(keySeen, keyFrames) // as docs/failures.md says
 		w.awaitReady(time.Minute, nodes...)
 		w.awaitVoters(nodes...)
-		apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 5})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 5})
 		w.awaitEpoch(time.Minute, 2, nodes...)
 	})
 }

@@ -3,6 +3,8 @@ package cluster
 import (
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 )
 
 // e was started again. Since then the calls between d and e hang, though gossip passes. All others reach both. A change for which these two need nothing of
@@ -21,7 +23,7 @@ func TestCallsThatHangDoNotHoldUpAChange(t *testing.T) {
 		w.awaitWhole(time.Minute, nodes...)
 		for weight := 2; weight < 8; weight++ {
 			time.Sleep(3 * time.Minute)
-			l := apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: weight})
+			l := apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: weight})
 			w.awaitEpoch(15*time.Second, l.Epoch, nodes...)
 		}
 	})

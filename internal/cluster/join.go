@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -107,14 +108,14 @@ func (c *Cluster) serveJoin(_ context.Context, from ring.NodeID, body []byte) ([
 		return nil, err
 	}
 	s := c.live()
-	if s.member(from) {
+	if s.Member(from) {
 		c.tellNews(from)
 		return nil, nil
 	}
-	if _, err := c.admit(*s.newest(), s.layouts, []joinRequest{j}); err != nil {
+	if _, err := c.admit(*s.Newest(), s.Layouts, []joinRequest{j}); err != nil {
 		return nil, err
 	}
-	if wait := c.alone(*s.newest()); wait > 0 {
+	if wait := c.alone(*s.Newest()); wait > 0 {
 		return nil, fmt.Errorf("it was alone before it started again: it lets others in after %s, unless it hears of members that know a later state of its directory", wait.Round(time.Second))
 	}
 	var waits []byte
@@ -182,10 +183,10 @@ func (c *Cluster) admit(l ring.Layout, live []ring.Layout, joins []joinRequest) 
 
 // namesake finds the member of a name. One that leaves counts only if it does not answer: then the leave waits for it.
 func (c *Cluster) namesake(name string, newest ring.Layout, live []ring.Layout) (m ring.Member, taken bool) {
-	if m, taken = find(newest, name); taken {
+	if m, taken = epochs.Find([]ring.Layout{newest}, name); taken {
 		return m, true
 	}
-	m, taken = findLive(live, name)
+	m, taken = epochs.Find(live, name)
 	return m, taken && !newest.IsRemoved(m.ID) && !c.Alive(m.ID)
 }
 
@@ -216,9 +217,9 @@ func (c *Cluster) admitter(ctx context.Context) {
 // gathered are the requests that are to be met now, and how long to wait until the next look.
 func (c *Cluster) gathered() (joins []joinRequest, pause time.Duration) {
 	joins, pause = c.asking()
-	if s := c.live(); len(s.layouts) > 1 { // the change that is under way may wait for who is replaced
+	if s := c.live(); len(s.Layouts) > 1 { // the change that is under way may wait for who is replaced
 		joins = slices.DeleteFunc(joins, func(j joinRequest) bool {
-			old, taken := c.namesake(j.member.Name, *s.newest(), s.layouts)
+			old, taken := c.namesake(j.member.Name, *s.Newest(), s.Layouts)
 			return !j.replace || !taken || old.ID == j.member.ID
 		})
 	}
@@ -246,7 +247,7 @@ func (c *Cluster) admissible(joins []joinRequest) (can []joinRequest) {
 	for _, j := range joins {
 		err := errors.New("it does not answer")
 		if c.Alive(j.member.ID) {
-			_, err = c.admit(*s.newest(), s.layouts, append(slices.Clone(can), j))
+			_, err = c.admit(*s.Newest(), s.Layouts, append(slices.Clone(can), j))
 		}
 		if err == nil {
 			can = append(can, j)
@@ -357,7 +358,7 @@ func (c *Cluster) mayJoin() *ring.Layout {
 	if c.layout != nil || c.vote != nil || c.stopReason != "" || c.heardLayout == nil || !c.nameTaken.IsZero() {
 		return nil
 	}
-	if _, member := c.heardLayout.Member(c.cfg.Self); member || c.decided != nil && c.decided.member(c.cfg.Self) {
+	if _, member := c.heardLayout.Member(c.cfg.Self); member || c.decided != nil && c.decided.Member(c.cfg.Self) {
 		return nil // it has been let in, and waits to hear of it
 	}
 	return c.heardLayout

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -44,7 +45,7 @@ func TestTheLastWordOfWhoLeavesIsHeardAfterItsRestart(t *testing.T) {
 		w.awaitReady(time.Minute, nodes...)
 		w.awaitWhole(time.Minute, nodes...)
 		w.awaitVoters(nodes...)
-		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 		w.awaitFilling(nodes[0], cfgs[0].Self)
 
 		w.kill(nodes[3])
@@ -70,11 +71,11 @@ func TestTheLastWordOfWhoLeavesIsHeardThoughAMessageIsLost(t *testing.T) {
 		a, b := w.start(one, addrOf(1)), w.start(two, addrOf(2))
 		w.awaitReady(time.Minute, a, b)
 		w.awaitVoters(a, b)
-		apply(t, a, Request{Action: ActionLeave, Node: "b"})
+		apply(t, a, epochs.Request{Action: epochs.ActionLeave, Node: "b"})
 		w.awaitFilling(b, two.Self)
 		w.kill(a)
 		filled.Store(true)
-		w.await(time.Minute, "b has said all", func() bool { return b.live().table[two.Self].SyncAck == 2 })
+		w.await(time.Minute, "b has said all", func() bool { return b.live().Table[two.Self].SyncAck == 2 })
 		w.awaitDown([]*Cluster{b}, a)
 
 		w.mu.Lock()

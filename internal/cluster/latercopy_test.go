@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -66,12 +67,12 @@ func TestALaterDirectoryEndsNoEpochOfARestoredCluster(t *testing.T) {
 			}
 			return errors.New("a partition is being filled")
 		})
-		apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
 		for range 60 {
 			time.Sleep(time.Second)
 			for _, n := range nodes {
 				if !n.Epochs().Changing() {
-					t.Fatalf("%s drops what b lacks: %+v", n.cfg.Name, n.live().table)
+					t.Fatalf("%s drops what b lacks: %+v", n.cfg.Name, n.live().Table)
 				}
 			}
 		}
@@ -85,7 +86,7 @@ func TestALaterDirectoryEndsNoEpochOfARestoredCluster(t *testing.T) {
 func TestALaterDirectoryHoldsUpNoChangeOfARestoredCluster(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		nodes := w.restoredBesideLater(func(d *Cluster) {
-			apply(t, d, Request{Action: ActionUpdate, Node: "d", Weight: 2})
+			apply(t, d, epochs.Request{Action: epochs.ActionUpdate, Node: "d", Weight: 2})
 			w.awaitEpoch(time.Minute, 3, d)
 		}, nil)
 		cfg := w.config("d", abc)
@@ -113,7 +114,7 @@ func TestWhatACopyHasDecidedAloneIsNoProgress(t *testing.T) {
 
 		a = w.startJournaled(older, addrOf(1))
 		for weight := range 2 {
-			apply(t, a, Request{Action: ActionUpdate, Node: "a", Weight: weight + 2})
+			apply(t, a, epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: weight + 2})
 		}
 		w.awaitText(time.Minute, a, RolledBack)
 		time.Sleep(10 * time.Second)
@@ -125,11 +126,11 @@ func TestWhatACopyHasDecidedAloneIsNoProgress(t *testing.T) {
 		a = w.startJournaled(cfg, addrOf(1))
 		w.awaitReady(time.Minute, a, b, c)
 		w.awaitVoters(a, b, c)
-		apply(t, b, Request{Action: ActionUpdate, Node: "b", Weight: 2})
+		apply(t, b, epochs.Request{Action: epochs.ActionUpdate, Node: "b", Weight: 2})
 		for range 60 {
 			time.Sleep(time.Second)
 			if !b.Epochs().Changing() {
-				t.Fatalf("b drops what a lacks: %+v", b.live().table[a.cfg.Self])
+				t.Fatalf("b drops what a lacks: %+v", b.live().Table[a.cfg.Self])
 			}
 		}
 	})

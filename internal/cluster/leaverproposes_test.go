@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/paxos"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -38,11 +39,11 @@ func TestARemovalThroughALeaverTakesEffect(t *testing.T) {
 				w.awaitReady(time.Minute, n...)
 				w.awaitWhole(time.Minute, n...)
 				w.kill(n[2])
-				apply(t, n[1], Request{Action: ActionLeave, Node: "d"})
+				apply(t, n[1], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 				w.awaitDown([]*Cluster{n[0], n[1], n[3]}, n[2])
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				defer cancel()
-				_, err := n[proposer].Apply(ctx, Request{Action: ActionRemove, Node: "c"})
+				_, err := n[proposer].Apply(ctx, epochs.Request{Action: epochs.ActionRemove, Node: "c"})
 				if err != nil && !errors.Is(err, ErrNotPrepared) { // which the HTTP interface reports as success
 					t.Fatal(err)
 				}

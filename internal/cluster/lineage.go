@@ -2,21 +2,14 @@ package cluster
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
 // apartFor is how long a node tells of another lineage after it last met it.
 const apartFor = time.Minute
-
-func namesOf(l ring.Layout) string {
-	names := memberNames(l)
-	slices.Sort(names)
-	return strings.Join(names, ", ")
-}
 
 func lineageText(ids [][16]byte) string {
 	if len(ids) == 0 {
@@ -45,14 +38,14 @@ func (c *Cluster) meetLineage(l ring.Layout, id ring.NodeID, name string) bool {
 		}
 		return true // it leaves, before and after
 	case ring.Ancestor:
-		if !c.state.member(id) || c.layout.IsRemoved(id) {
+		if !c.state.Member(id) || c.layout.IsRemoved(id) {
 			c.tellBehind(name)
 		}
 		return false // or it learns the lineage from here
 	}
 	// Apart: two sides were forced. Nobody is left on both, so each goes on for itself.
 	text := fmt.Sprintf("%s (%s) go by another lineage (%s) of this cluster than this node (%s): two sides were forced apart, and neither sees what the other writes; choose one, export what is wanted of the other, and bring its nodes back with empty directories",
-		name, namesOf(l), lineageText(l.Lineages), lineageText(c.layout.Lineages))
+		name, epochs.Names(l), lineageText(l.Lineages), lineageText(c.layout.Lineages))
 	if c.apart != text {
 		c.log.Error("two lineages of one cluster", "op", "force", "err", text)
 	}
@@ -88,7 +81,7 @@ func (c *Cluster) leaveBehind(l ring.Layout) {
 		c.stopReason, c.refusal = "", false
 	}
 	text := fmt.Sprintf("left behind: %s went on without this node (epoch %d, lineage %s). What its disk holds is never merged back, and may be exported; bring it back with an empty directory as a new node",
-		namesOf(l), l.Epoch, lineageText(l.Lineages))
+		epochs.Names(l), l.Epoch, lineageText(l.Lineages))
 	c.stopServingLocked(text)
 	c.leftBehind = text
 }

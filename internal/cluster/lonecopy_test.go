@@ -3,6 +3,8 @@ package cluster
 import (
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 )
 
 // a ran the latest release, which tells nobody of its journal, and was alone when its directory was copied while it ran. Then b and c have joined. The disk of
@@ -37,7 +39,7 @@ func TestCopiesOfMostMembersListenToTheOthers(t *testing.T) {
 			w.awaitEpoch(time.Minute, uint64(2+i), nodes...)
 		}
 		w.awaitVoters(nodes...)
-		apply(t, nodes[2], Request{Action: ActionLeave, Node: "b"})
+		apply(t, nodes[2], epochs.Request{Action: epochs.ActionLeave, Node: "b"})
 		w.awaitEpoch(time.Minute, 4, nodes[0], nodes[2], nodes[3], nodes[4])
 		for _, n := range nodes[:3] {
 			w.kill(n)
@@ -62,7 +64,7 @@ func TestACopyOfALoneNodeThatHasLeftListensToTheOthers(t *testing.T) {
 		b, c := w.start(w.config("b", "a@"+addrOf(1)), addrOf(2)), w.start(w.config("c", "a@"+addrOf(1)), addrOf(3))
 		w.awaitEpoch(time.Minute, 2, a, b, c)
 		w.awaitVoters(a, b, c)
-		apply(t, b, Request{Action: ActionLeave, Node: "a"})
+		apply(t, b, epochs.Request{Action: epochs.ActionLeave, Node: "a"})
 		w.awaitEpoch(time.Minute, 3, b, c)
 		w.kill(a)
 		w.awaitDown([]*Cluster{b, c}, a)

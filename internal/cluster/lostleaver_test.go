@@ -4,13 +4,15 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 )
 
 // dieLeaving has the last of four nodes, d, leave, and kills it before the leave has ended.
 func (w *world) dieLeaving(nodes []*Cluster) {
 	w.t.Helper()
 	_, done := nodes[3].Begin() // holds the leave up
-	apply(w.t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+	apply(w.t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 	w.await(time.Minute, "all know of it", func() bool {
 		return !slices.ContainsFunc(nodes, func(c *Cluster) bool { return !c.Epochs().Changing() })
 	})
@@ -59,7 +61,7 @@ func TestAMemberThatIsBackIsNotRemovedForANewNode(t *testing.T) {
 				for range 60 {
 					time.Sleep(time.Second)
 					for _, c := range nodes[:3] {
-						if c.live().newest().IsRemoved(back.cfg.Self) {
+						if c.live().Newest().IsRemoved(back.cfg.Self) {
 							t.Fatalf("%s has removed d, which answers: %v", c.cfg.Name, back.Ready())
 						}
 					}
@@ -81,7 +83,7 @@ func TestALeaveOfAMemberThatIsDownIsTakenBack(t *testing.T) {
 		}
 		w.mu.Unlock()
 		time.AfterFunc(5*time.Second, w.together)
-		apply(t, nodes[0], Request{Action: ActionCancel})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionCancel})
 		cfgs[3].Fresh = false
 		w.awaitEpoch(time.Minute, 4, append(slices.Clone(nodes[:3]), w.start(cfgs[3], addrOf(4)))...)
 	})
@@ -100,7 +102,7 @@ func TestALostMemberThatLeavesIsReplaced(t *testing.T) {
 				d := w.start(wiped, addrOf(4))
 				if !wiped.Replace {
 					w.awaitText(time.Minute, d, "dunlin replace d")
-					apply(t, nodes[1], Request{Action: ActionReplace, Node: "d"})
+					apply(t, nodes[1], epochs.Request{Action: epochs.ActionReplace, Node: "d"})
 				}
 				w.awaitEpoch(5*time.Minute, 5, append(slices.Clone(nodes[:3]), d)...)
 			})

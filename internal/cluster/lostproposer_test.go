@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -47,11 +48,11 @@ func (w *world) promisedAndLost(n int) (cfgs []Config, nodes []*Cluster) {
 func TestAPromiseEndsWhenAMajorityRemovesTheProposer(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, left := w.promisedAndLost(5)
-		apply(t, left[1], Request{Action: ActionRemove, Node: "a"})
+		apply(t, left[1], epochs.Request{Action: epochs.ActionRemove, Node: "a"})
 		w.awaitEpoch(time.Minute, 2, left...)
 		w.kill(left[3])
 		w.awaitDown(left[:3], left[3])
-		apply(t, left[0], Request{Action: ActionRemove, Node: "e"}) // b votes again
+		apply(t, left[0], epochs.Request{Action: epochs.ActionRemove, Node: "e"}) // b votes again
 		w.awaitEpoch(time.Minute, 3, left[:3]...)
 	})
 }
@@ -62,7 +63,7 @@ func TestARemovedProposerThatComesBackStopsAlone(t *testing.T) {
 		t.Run(fmt.Sprintf("of %d members", n), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				cfgs, left := w.promisedAndLost(n)
-				apply(t, left[1], Request{Action: ActionRemove, Node: "a"})
+				apply(t, left[1], epochs.Request{Action: epochs.ActionRemove, Node: "a"})
 				w.awaitEpoch(time.Minute, 2, left...)
 				cfgs[0].State = cfgs[0].State.(*doubtfulState).memState
 				a := w.start(cfgs[0], addrOf(1))
@@ -107,9 +108,9 @@ func TestWhoHasStoredAForcedRemovalCanBeRemoved(t *testing.T) {
 		for _, n := range left[1:] {
 			w.await(time.Minute, "all meet", func() bool { return n.Alive(cfgs[1].Self) })
 		}
-		apply(t, left[1], Request{Action: ActionRemove, Node: "a"})
+		apply(t, left[1], epochs.Request{Action: epochs.ActionRemove, Node: "a"})
 		w.lose(left[1:], left[0])
-		apply(t, left[1], Request{Action: ActionRemove, Node: "b"})
+		apply(t, left[1], epochs.Request{Action: epochs.ActionRemove, Node: "b"})
 		w.awaitEpoch(5*time.Minute, 3, left[1:]...)
 	})
 }
@@ -131,7 +132,7 @@ func TestAForcedRemovalIsMadeWithoutItsProposer(t *testing.T) {
 		w.await(time.Minute, "b knows of it", func() bool { return b.Heard() == 2 })
 		w.lose(nodes[1:3], a)
 		w.await(time.Minute, "they use it", func() bool { return b.Epochs().Newest().Epoch() == 2 && c.Epochs().Newest().Epoch() == 2 })
-		apply(t, c, Request{Action: ActionRemove, Node: "a"})
+		apply(t, c, epochs.Request{Action: epochs.ActionRemove, Node: "a"})
 		w.awaitEpoch(time.Minute, 3, b, c)
 	})
 }
@@ -177,7 +178,7 @@ func TestARemovalThatWasNeverMadeStopsNobody(t *testing.T) {
 		w.awaitDown(nodes[2:3], nodes[1])
 		w.together()
 		w.awaitWhole(5*time.Minute, back...)
-		apply(t, lost[0], Request{Action: ActionRemove, Node: "b"})
+		apply(t, lost[0], epochs.Request{Action: epochs.ActionRemove, Node: "b"})
 		w.await(time.Minute, "c follows", func() bool { return c.Epochs().Newest().Epoch() == 2 })
 		a := w.start(cfgs[0], addrOf(1))
 		w.awaitEpoch(5*time.Minute, 2, append(back, a)...)
@@ -198,7 +199,7 @@ func TestAProposerThatIsBackAtOnceStopsNobody(t *testing.T) {
 		w.together()
 		w.awaitWhole(5*time.Minute, back...)
 		_, done := b.Begin()
-		apply(t, lost[0], Request{Action: ActionRemove, Node: "a"})
+		apply(t, lost[0], epochs.Request{Action: epochs.ActionRemove, Node: "a"})
 		w.await(time.Minute, "b follows", func() bool { return b.Epochs().Newest().Epoch() == 2 })
 		a := w.start(cfgs[0], addrOf(1))
 		w.awaitText(time.Minute, a, "removed from the cluster")
@@ -219,7 +220,7 @@ func TestALostProposerHoldsUpNobodyWhenThreeWereLeft(t *testing.T) {
 		w.together()
 		w.awaitDown(left, nodes[0])
 		w.awaitWhole(5*time.Minute, left...)
-		apply(t, left[3], Request{Action: ActionRemove, Node: "a"})
+		apply(t, left[3], epochs.Request{Action: epochs.ActionRemove, Node: "a"})
 		w.awaitEpoch(5*time.Minute, 2, left...)
 	})
 }

@@ -3,9 +3,11 @@ package cluster
 import (
 	"fmt"
 
+	"github.com/hashicorp/memberlist"
+
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
-	"github.com/hashicorp/memberlist"
 )
 
 // digest is the first half of a SHA-256.
@@ -29,11 +31,11 @@ type meta struct {
 	RPCAddr  string
 	Zone     string
 	Weight   int
-	Epoch    uint64   // 0: no layout
-	Layout   digest   // hash of the layout of that epoch
-	Vote     digest   // hash voted for; with an epoch, the cluster id
-	Founding digest   // hash of the settings that founders must share
-	Progress progress // of this node with the live epochs
+	Epoch    uint64          // 0: no layout
+	Layout   digest          // hash of the layout of that epoch
+	Vote     digest          // hash voted for; with an epoch, the cluster id
+	Founding digest          // hash of the settings that founders must share
+	Progress epochs.Progress // of this node with the live epochs
 
 	Capabilities Capabilities // of its program; since format 2
 }

@@ -3,6 +3,8 @@ package cluster
 import (
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 )
 
 // Something that has to be corrected by hand, such as a full disk, ends each start of c before it meets anybody, and a supervisor tries again every few
@@ -48,7 +50,7 @@ func TestACopyThatWasAloneDoesNotStopTheOthers(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		cfg, b, c := w.copiedAlone()
 		a := w.startJournaled(cfg, addrOf(1))
-		apply(t, a, Request{Action: ActionUpdate, Node: "a", Weight: 2})
+		apply(t, a, epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
 		w.awaitText(time.Minute, a, RolledBack)
 		time.Sleep(10 * time.Second) // until they have refused it, others may take it for a fork
 		for range 180 {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/paxos"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -24,7 +25,7 @@ func TestAChangeThatNoMajorityAcceptedIsNotTakenUpWhenItIsOutdated(t *testing.T)
 				w.awaitVoters(nodes...)
 				a := nodes[0]
 				w.kill(nodes[2])
-				next, err := a.live().newest().Next(change)
+				next, err := a.live().Newest().Next(change)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -65,7 +66,7 @@ func TestARemovalThatWaitsForAMajorityEndsWhenTheMemberIsBack(t *testing.T) {
 		go func() {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 			defer cancel()
-			_, err := a.Apply(ctx, Request{Action: ActionRemove, Node: "c"})
+			_, err := a.Apply(ctx, epochs.Request{Action: epochs.ActionRemove, Node: "c"})
 			removed <- err
 		}()
 		time.Sleep(10 * time.Second)
@@ -91,7 +92,7 @@ func TestOfTwoMembersOneRemembersADecisionForBoth(t *testing.T) {
 		w.awaitVoters(nodes...)
 		a, b := nodes[0], nodes[1]
 		copied := cfgs[1].State.(*memState).copy()
-		next, err := a.live().newest().Next(ring.Change{Join: []ring.Member{{ID: nodeID("d"), Name: "d", Weight: 1}}})
+		next, err := a.live().Newest().Next(ring.Change{Join: []ring.Member{{ID: nodeID("d"), Name: "d", Weight: 1}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -108,7 +109,7 @@ func TestOfTwoMembersOneRemembersADecisionForBoth(t *testing.T) {
 		w.awaitWhole(time.Minute, a, b)
 		w.awaitVoters(a, b)
 		err = weigh(t, a, 5)
-		if now := a.live().newest(); now.Hash() != next.Hash() {
+		if now := a.live().Newest(); now.Hash() != next.Hash() {
 			t.Errorf("epoch 2 was decided twice: %v, %v", now.Members, err)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -27,7 +28,7 @@ func (w *world) awaitFilling(c *Cluster, id ring.NodeID) {
 	w.t.Helper()
 	w.await(time.Minute, "one is waited for, alone", func() bool {
 		s := c.live()
-		return len(s.layouts) > 1 && slices.Equal(s.behind(synced), []ring.NodeID{id})
+		return len(s.Layouts) > 1 && slices.Equal(s.Behind(epochs.Sync), []ring.NodeID{id})
 	})
 }
 
@@ -59,9 +60,9 @@ func TestNobodyReadsByAnEpochThatWasNeverFilled(t *testing.T) {
 				if removed {
 					w.kill(d)
 					w.awaitDead(nodes[0], cfg.Self)
-					apply(t, nodes[0], Request{Action: ActionRemove, Node: "d"})
+					apply(t, nodes[0], epochs.Request{Action: epochs.ActionRemove, Node: "d"})
 				} else {
-					apply(t, nodes[0], Request{Action: ActionCancel})
+					apply(t, nodes[0], epochs.Request{Action: epochs.ActionCancel})
 				}
 				began := time.Now()
 				w.await(time.Minute, "the next epoch is filled", func() bool {
@@ -92,15 +93,15 @@ func TestAChangeWaitsForTheOneBefore(t *testing.T) {
 
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		_, err := nodes[1].Apply(ctx, Request{Action: ActionBucket, Bucket: "b", N: 2})
-		if !errors.Is(err, ErrUnderWay) || !strings.Contains(err.Error(), "everything that is theirs: d") {
+		_, err := nodes[1].Apply(ctx, epochs.Request{Action: epochs.ActionBucket, Bucket: "b", N: 2})
+		if !errors.Is(err, epochs.ErrUnderWay) || !strings.Contains(err.Error(), "everything that is theirs: d") {
 			t.Fatalf("a change in the middle of another one: %v", err)
 		}
 
 		e := w.start(w.config("e", abc), addrOf(5))
 		result := make(chan error, 1)
 		go func() {
-			_, err := nodes[0].Apply(t.Context(), Request{Action: ActionUpdate, Node: "a", Weight: 2})
+			_, err := nodes[0].Apply(t.Context(), epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
 			result <- err
 		}()
 		w.await(time.Minute, "the status names what waits", func() bool {
@@ -136,11 +137,11 @@ func TestALostMemberIsRemovedWhileAChangeWaitsForIt(t *testing.T) {
 				cfgs, nodes := w.four()
 				w.kill(nodes[3])
 				w.awaitDead(nodes[0], cfgs[3].Self)
-				apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
+				apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
 				w.await(time.Minute, "all know of it", func() bool { return nodes[1].Epochs().Changing() })
 				now := nodes[:3]
 				if by == "a removal" {
-					apply(t, nodes[1], Request{Action: ActionRemove, Node: "d"})
+					apply(t, nodes[1], epochs.Request{Action: epochs.ActionRemove, Node: "d"})
 					w.awaitEpoch(2*time.Minute, 4, now...)
 					return
 				}
@@ -149,7 +150,7 @@ func TestALostMemberIsRemovedWhileAChangeWaitsForIt(t *testing.T) {
 				d := w.start(wiped, addrOf(4))
 				if !wiped.Replace {
 					w.awaitText(time.Minute, d, "dunlin replace d")
-					apply(t, nodes[1], Request{Action: ActionReplace, Node: "d"})
+					apply(t, nodes[1], epochs.Request{Action: epochs.ActionReplace, Node: "d"})
 				}
 				w.awaitEpoch(2*time.Minute, 5, append(slices.Clone(now), d)...)
 			})
@@ -162,7 +163,7 @@ func TestALeaveIsTakenBackWhenItHasJustEnded(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, nodes := w.four()
 		before := nodes[0].Ring().Layout()
-		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 		w.awaitEpoch(time.Minute, 3, nodes[:3]...)
 		w.awaitText(time.Minute, nodes[3], "has left the cluster")
 		back := func(newest ring.Layout, _ []ring.Layout) (ring.Layout, error) { return newest.Back(before) }
@@ -171,7 +172,7 @@ func TestALeaveIsTakenBackWhenItHasJustEnded(t *testing.T) {
 		}
 		w.awaitEpoch(time.Minute, 4, nodes...)
 		w.awaitReady(time.Minute, nodes...)
-		apply(t, nodes[3], Request{Action: ActionUpdate, Node: "a", Weight: 2}) // it votes, too
+		apply(t, nodes[3], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2}) // it votes, too
 		w.awaitEpoch(time.Minute, 5, nodes...)
 	})
 }
@@ -181,12 +182,12 @@ func TestALeaveIsTakenBackByAMemberThatStays(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, nodes := w.four()
 		_, done := nodes[1].Begin() // which holds up every change
-		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 		w.await(time.Minute, "d leaves", func() bool { return nodes[3].Epochs().Changing() })
-		if _, err := nodes[3].Apply(t.Context(), Request{Action: ActionCancel}); !errors.Is(err, ErrRequest) || !strings.Contains(err.Error(), "ask one of a, b, c") {
+		if _, err := nodes[3].Apply(t.Context(), epochs.Request{Action: epochs.ActionCancel}); !errors.Is(err, epochs.ErrRequest) || !strings.Contains(err.Error(), "ask one of a, b, c") {
 			t.Errorf("d takes its own leave back: %v", err)
 		}
-		apply(t, nodes[0], Request{Action: ActionCancel})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionCancel})
 		done()
 		w.awaitEpoch(time.Minute, 4, nodes...)
 	})
@@ -219,7 +220,7 @@ func leaverLearnsAChange(t *testing.T, takenBack bool) {
 		leaver.Store(d)
 		before := d.Ring().Layout()
 		_, done := nodes[1].Begin() // which holds up every change
-		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 		w.await(time.Minute, "d leaves", func() bool { return d.Epochs().Changing() })
 		w.mu.Lock()
 		for _, c := range stay { // gossip passes, and does not tell d that the leave has ended
@@ -248,10 +249,10 @@ func leaverLearnsAChange(t *testing.T, takenBack bool) {
 		w.mu.Unlock()
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		if _, err := d.Apply(ctx, Request{Action: ActionRemove, Node: "c"}); err == nil {
+		if _, err := d.Apply(ctx, epochs.Request{Action: epochs.ActionRemove, Node: "c"}); err == nil {
 			t.Fatal("the removal was made")
 		}
-		if s := d.decidedState(); s.layouts[0].Epoch == 1 && s.newest().Epoch == 3 {
+		if s := d.decidedState(); s.Layouts[0].Epoch == 1 && s.Newest().Epoch == 3 {
 			t.Error("it tells others that epoch 1 lives beside epoch 3")
 		}
 		if w.together(); takenBack {
@@ -268,11 +269,11 @@ func TestNoChangeIsTakenBackAfterARemoval(t *testing.T) {
 		cfgs, nodes := w.four()
 		_, done := nodes[1].Begin() // which holds up every change
 		defer done()
-		apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
 		w.kill(nodes[3])
 		w.awaitDead(nodes[0], cfgs[3].Self)
-		apply(t, nodes[0], Request{Action: ActionRemove, Node: "d"})
-		if _, err := nodes[0].Apply(t.Context(), Request{Action: ActionCancel}); !errors.Is(err, ErrRequest) || !strings.Contains(err.Error(), "d was a member before the change and has been removed") {
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionRemove, Node: "d"})
+		if _, err := nodes[0].Apply(t.Context(), epochs.Request{Action: epochs.ActionCancel}); !errors.Is(err, epochs.ErrRequest) || !strings.Contains(err.Error(), "d was a member before the change and has been removed") {
 			t.Errorf("%v", err)
 		}
 	})
@@ -282,9 +283,9 @@ func TestAChangeIsTakenBackOnce(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, nodes := w.abc()
 		_, done := nodes[1].Begin() // which holds up every change
-		apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
-		apply(t, nodes[0], Request{Action: ActionCancel})
-		if _, err := nodes[0].Apply(t.Context(), Request{Action: ActionCancel}); !errors.Is(err, ErrRequest) {
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionCancel})
+		if _, err := nodes[0].Apply(t.Context(), epochs.Request{Action: epochs.ActionCancel}); !errors.Is(err, epochs.ErrRequest) {
 			t.Errorf("again: %v", err)
 		}
 		done()
@@ -301,7 +302,7 @@ func TestANewMemberReadsByTheLatestEpochThatAnybodyReadsBy(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := epochState{layouts: []ring.Layout{newest, next}, settled: 2, table: progressTable{cfgs[1].Self: {3, 3, 3}}}
+		s := epochs.State{Layouts: []ring.Layout{newest, next}, Settled: 2, Table: epochs.Table{cfgs[1].Self: {Ack: 3, Sync: 3, SyncAck: 3}}}
 		e, err := New(w.config("e", abc))
 		if err != nil {
 			t.Fatal(err)
@@ -325,7 +326,7 @@ func TestNoEpochEndsByARemovalThatAMemberHasNotHeardOf(t *testing.T) {
 		cfgs, nodes := w.members(5)
 		w.kill(nodes[4])
 		cfgs[4].State = guardedState{cfgs[4].State, func(name string, data []byte) error {
-			if s, _ := decodeEpochs(data); name == keyEpochs && s.table[cfgs[4].Self].SyncAck == 2 {
+			if s, _ := epochs.Decode(data); name == keyEpochs && s.Table[cfgs[4].Self].SyncAck == 2 {
 				return errors.New("the disk stalls")
 			}
 			return nil
@@ -333,16 +334,16 @@ func TestNoEpochEndsByARemovalThatAMemberHasNotHeardOf(t *testing.T) {
 		nodes[4] = w.start(cfgs[4], addrOf(5))
 		w.awaitVoters(nodes...)
 		_, done := nodes[0].Begin() // so that e is not the last to say sync
-		apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
 		time.Sleep(10 * time.Second)
 		done()
 		near, far := nodes[:3:3], nodes[3:]
 		w.await(time.Minute, "e alone is waited for", func() bool {
-			return slices.Equal(nodes[0].live().behind(syncAck), []ring.NodeID{cfgs[4].Self})
+			return slices.Equal(nodes[0].live().Behind(epochs.SyncAck), []ring.NodeID{cfgs[4].Self})
 		})
 		w.apart(near, far)
 		w.awaitDown(near, far...)
-		apply(t, nodes[0], Request{Action: ActionRemove, Node: "e"})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionRemove, Node: "e"})
 		time.Sleep(time.Minute)
 		if live := nodes[0].Progress().Live; live[0] != 1 {
 			t.Errorf("the live epochs are %v", live)

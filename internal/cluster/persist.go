@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/paxos"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
@@ -242,7 +243,7 @@ func (c *Cluster) loadEpochs() error {
 		return err
 	}
 	if raw != nil {
-		s, err := decodeEpochs(raw)
+		s, err := epochs.Decode(raw)
 		if err != nil {
 			return damaged(keyHeard, err)
 		}
@@ -268,11 +269,11 @@ func (c *Cluster) loadEpochs() error {
 			return err
 		}
 	}
-	s, err := decodeEpochs(raw)
+	s, err := epochs.Decode(raw)
 	if err != nil {
 		return damaged(keyEpochs, err)
 	}
-	l := s.newest()
+	l := s.Newest()
 	if l.Cluster != c.cfg.Cluster {
 		return fmt.Errorf("the data directory belongs to cluster %q and this node is set to cluster %q: change the cluster name or the data directory", l.Cluster, c.cfg.Cluster)
 	}
@@ -301,7 +302,7 @@ func (c *Cluster) loadPeers() {
 		// Once there is a layout its members are who to look for; strangers that left are forgotten here.
 		known := c.layout == nil
 		if !known {
-			known = c.state.member(p.ID)
+			known = c.state.Member(p.ID)
 		}
 		if known && p.ID != c.cfg.Self {
 			c.peers[p.ID] = &remote{peerRecord: p}

@@ -70,10 +70,10 @@ func (c *Cluster) givePromise(ctx context.Context, from ring.NodeID, l ring.Layo
 		return err
 	}
 	s := c.decidedState()
-	if l.Epoch != s.newest().Epoch+1 || l.ClusterID != s.newest().ClusterID {
-		return fmt.Errorf("it is at epoch %d, not %d", s.newest().Epoch, l.Epoch-1)
+	if l.Epoch != s.Newest().Epoch+1 || l.ClusterID != s.Newest().ClusterID {
+		return fmt.Errorf("it is at epoch %d, not %d", s.Newest().Epoch, l.Epoch-1)
 	}
-	if !isNext(l, *s.newest()) {
+	if !isNext(l, *s.Newest()) {
 		return errors.New("it is of another lineage")
 	}
 	for _, id := range []ring.NodeID{from, c.cfg.Self} {

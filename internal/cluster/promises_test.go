@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -50,7 +51,7 @@ func TestAForcedRemovalOnTopOfOneThatCameToNothingHoldsUpNobody(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		cfgs, nodes := w.promisedOnWhatIsForgotten()
 		c, lost := nodes[2], append(nodes[3:], nodes[0])
-		apply(t, c, Request{Action: ActionUpdate, Node: "c", Weight: 2})
+		apply(t, c, epochs.Request{Action: epochs.ActionUpdate, Node: "c", Weight: 2})
 		w.lose(nodes[2:3], lost...)
 		b := w.start(cfgs[1], addrOf(2))
 		w.awaitWhole(time.Minute, b, c)
@@ -140,7 +141,7 @@ func TestNobodyGivesUpALeavingMemberThatAnswers(t *testing.T) {
 		f = w.start(cfgs[5], addrOf(6))
 		w.apart([]*Cluster{f}, nodes[2:5])
 		w.awaitWhole(time.Minute, b, f)
-		if _, err := a.callForce(t.Context(), b.cfg.Self, &forceMessage{forcePromise, *s.newest()}); err == nil || !strings.Contains(err.Error(), "f answers") {
+		if _, err := a.callForce(t.Context(), b.cfg.Self, &forceMessage{forcePromise, *s.Newest()}); err == nil || !strings.Contains(err.Error(), "f answers") {
 			t.Errorf("b promises to go on without f: %v", err)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/paxos"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -55,7 +56,7 @@ func (w *world) journaled(n int) (cfgs []Config, nodes []*Cluster) {
 // decide has a node bring a change to a decision of which it tells nobody, and which it does not adopt.
 func (w *world) decide(n *Cluster, change ring.Change) ring.Layout {
 	w.t.Helper()
-	newest := n.live().newest()
+	newest := n.live().Newest()
 	next, err := newest.Next(change)
 	if err != nil {
 		w.t.Fatal(err)
@@ -82,7 +83,7 @@ func TestACopyFromBeforeAVoteDoesNotVoteAgain(t *testing.T) {
 		a, b, c, d := nodes[0], nodes[1], nodes[2], nodes[3]
 		copied := cfgs[2].State.(*memState).copy()
 
-		m, _ := a.live().newest().Member(a.cfg.Self)
+		m, _ := a.live().Newest().Member(a.cfg.Self)
 		m.Weight = 5
 		w.apart(nodes[:3], nodes[3:])
 		w.decide(a, ring.Change{Update: []ring.Member{m}})
@@ -121,7 +122,7 @@ func TestACopyFromBeforeOneChangeIsTakenForOne(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		cfgs, nodes := w.abc()
 		copied := cfgs[2].State.(*memState).copy()
-		apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
 		w.awaitEpoch(time.Minute, 2, nodes...)
 		w.kill(nodes[2])
 		cfgs[2].State = copied
@@ -195,7 +196,7 @@ func TestAMemberThatHasToBeFilledAgainHoldsUpTheEndOfAnEpoch(t *testing.T) {
 		cfg.Incomplete = incomplete(1)
 		d := w.start(cfg, addrOf(4))
 		w.await(time.Minute, "the others know that d holds its part", func() bool {
-			return !slices.ContainsFunc(nodes, func(c *Cluster) bool { return c.live().table[cfg.Self].Sync != 2 })
+			return !slices.ContainsFunc(nodes, func(c *Cluster) bool { return c.live().Table[cfg.Self].Sync != 2 })
 		})
 		w.kill(d)
 		lacks[0].Store(false)
@@ -231,20 +232,20 @@ func TestACopyReadsByTheEpochToWhichOthersWrite(t *testing.T) {
 		w.awaitWhole(time.Minute, nodes...)
 		w.awaitVoters(nodes...)
 		a, b, c, d, e := nodes[0], nodes[1], nodes[2], nodes[3], nodes[4]
-		said := func(of func(progress) uint64, who ...*Cluster) func() bool {
+		said := func(of epochs.Step, who ...*Cluster) func() bool {
 			return func() bool {
 				return !slices.ContainsFunc(nodes, func(n *Cluster) bool {
-					return slices.ContainsFunc(who, func(m *Cluster) bool { return of(n.live().table[m.cfg.Self]) != 2 })
+					return slices.ContainsFunc(who, func(m *Cluster) bool { return of(n.live().Table[m.cfg.Self]) != 2 })
 				})
 			}
 		}
 		filled[0].Store(true)
-		apply(t, a, Request{Action: ActionUpdate, Node: "e", Weight: 5})
-		w.await(time.Minute, "b holds its part", said(synced, b))
+		apply(t, a, epochs.Request{Action: epochs.ActionUpdate, Node: "e", Weight: 5})
+		w.await(time.Minute, "b holds its part", said(epochs.Sync, b))
 		copied := cfgs[1].State.(*memState).copy()
 		filled[0].Store(false)
 		filled[1].Store(true)
-		w.await(time.Minute, "the others read by epoch 2", said(syncAck, a, c, d, e))
+		w.await(time.Minute, "the others read by epoch 2", said(epochs.SyncAck, a, c, d, e))
 		w.apart([]*Cluster{a, c}, []*Cluster{b, d, e})
 		filled[0].Store(true)
 		w.await(time.Minute, "d writes to epoch 2 alone", func() bool { return !d.Epochs().Changing() })

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 )
 
 // A member leaves and has said its last word. It takes a change of a user, which it alone knows. Then one peer refuses it as a copy, as an older
@@ -25,7 +27,7 @@ func TestALeaverThatIsRefusedHandsOverBeforeItIsGone(t *testing.T) {
 		w.awaitWhole(time.Minute, nodes...)
 		w.awaitVoters(nodes...)
 		d := nodes[3]
-		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 		w.awaitEpoch(time.Minute, 2, nodes[:3]...)
 		time.Sleep(10 * time.Second)
 		if d.Gone() {

@@ -4,6 +4,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 )
 
 // A cluster of four is restored to a moment before the weight of a was changed, but the host of d is forgotten: it is down. The operator makes the same
@@ -24,7 +26,7 @@ func TestWhatALaterDirectoryTellsOfTheSameChangeIsNoProgress(t *testing.T) {
 		}
 		w.awaitReady(time.Minute, nodes...)
 		w.awaitVoters(nodes...)
-		change := Request{Action: ActionUpdate, Node: "a", Weight: 2}
+		change := epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2}
 		apply(t, nodes[0], change)
 		w.awaitEpoch(time.Minute, 2, nodes...)
 		for _, n := range nodes {
@@ -55,7 +57,7 @@ func TestWhatALaterDirectoryTellsOfTheSameChangeIsNoProgress(t *testing.T) {
 			time.Sleep(time.Second)
 			for _, n := range nodes[:3] {
 				if !n.Epochs().Changing() {
-					t.Fatalf("%s drops what b lacks: %+v%s", n.cfg.Name, n.live().table, w.dump())
+					t.Fatalf("%s drops what b lacks: %+v%s", n.cfg.Name, n.live().Table, w.dump())
 				}
 			}
 		}
@@ -81,7 +83,7 @@ func TestWhatALaterDirectoryTellsOfAChangeThatGoesOnIsNoProgress(t *testing.T) {
 		}
 		w.awaitReady(time.Minute, nodes...)
 		w.awaitVoters(nodes...)
-		apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
 		w.awaitFilling(nodes[0], cfgs[1].Self)
 		stop()
 		var backups []*memState
@@ -104,7 +106,7 @@ func TestWhatALaterDirectoryTellsOfAChangeThatGoesOnIsNoProgress(t *testing.T) {
 			time.Sleep(time.Second)
 			for _, n := range nodes[:3] {
 				if !n.Epochs().Changing() {
-					t.Fatalf("%s drops what b lacks: %+v", n.cfg.Name, n.live().table)
+					t.Fatalf("%s drops what b lacks: %+v", n.cfg.Name, n.live().Table)
 				}
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/paxos"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
@@ -37,13 +38,13 @@ func (c *Cluster) Connect(peers Caller) { c.peersRPC = peers }
 
 func (c *Cluster) serveLive(context.Context, ring.NodeID, []byte) ([]byte, error) {
 	s := c.decidedState()
-	if len(s.layouts) == 0 {
+	if len(s.Layouts) == 0 {
 		return nil, errNoLayout
 	}
-	if c.keepsBack(*s.newest()) {
+	if c.keepsBack(*s.Newest()) {
 		s = c.live()
 	}
-	return s.encode(), nil
+	return s.Encode(), nil
 }
 
 // serveNews returns at once: the sender does not wait for what this node does with its news.
@@ -91,7 +92,7 @@ func (c *Cluster) asker(ctx context.Context) {
 // StillLives returns nil if an epoch of the layout has not ended at another node.
 func (c *Cluster) StillLives(ctx context.Context, epoch uint64, at ring.NodeID) error {
 	s, err := c.askLive(ctx, at)
-	if err == nil && s.layouts[0].Epoch > epoch {
+	if err == nil && s.Layouts[0].Epoch > epoch {
 		err = fmt.Errorf("epoch %d of the layout has ended at %s", epoch, at)
 	}
 	return err
@@ -103,7 +104,7 @@ func (c *Cluster) fetch(ctx context.Context, from ring.NodeID) error {
 	return err
 }
 
-func (c *Cluster) askLive(ctx context.Context, from ring.NodeID) (s epochState, err error) {
+func (c *Cluster) askLive(ctx context.Context, from ring.NodeID) (s epochs.State, err error) {
 	if c.peersRPC == nil {
 		return s, errNotStarted
 	}
@@ -113,7 +114,7 @@ func (c *Cluster) askLive(ctx context.Context, from ring.NodeID) (s epochState, 
 	if err != nil {
 		return s, err
 	}
-	if s, err = decodeEpochs(b); err != nil {
+	if s, err = epochs.Decode(b); err != nil {
 		return s, err
 	}
 	c.noteMet(from)
@@ -125,26 +126,26 @@ func (c *Cluster) askLive(ctx context.Context, from ring.NodeID) (s epochState, 
 
 // mayBeOfACopy reports whether a node that is no member here may have joined an older copy of a member, by whose epochs this node would have been left
 // out. A node that most of its members have not accepted may be a copy itself, and listens.
-func (c *Cluster) mayBeOfACopy(from ring.NodeID, s epochState) bool {
+func (c *Cluster) mayBeOfACopy(from ring.NodeID, s epochs.State) bool {
 	met, now := c.metMost(), c.live()
-	if !met || len(now.layouts) == 0 || len(now.newest().Members) == 1 || now.member(from) || s.layouts[0].Epoch <= now.newest().Epoch {
+	if !met || len(now.Layouts) == 0 || len(now.Newest().Members) == 1 || now.Member(from) {
 		return false
 	}
-	_, counted := s.layouts[0].Member(c.cfg.Self)
-	return !counted && c.leftOut(now, s)
+	_, counted := s.Layouts[0].Member(c.cfg.Self)
+	return !counted && now.LeftOut(s, c.cfg.Self)
 }
 
 // hear takes a peer's word on the live epochs.
-func (c *Cluster) hear(s epochState) {
+func (c *Cluster) hear(s epochs.State) {
 	c.mu.Lock()
-	newest := digest(s.newest().Hash())
-	c.hearProgress(newest, s.table)
-	if c.knowsLayout(newest) && s.newest().Epoch <= c.layout.Epoch {
-		c.heardBase = max(c.heardBase, s.layouts[0].Epoch)
+	newest := digest(s.Newest().Hash())
+	c.hearProgress(newest, s.Table)
+	if c.knowsLayout(newest) && s.Newest().Epoch <= c.layout.Epoch {
+		c.heardBase = max(c.heardBase, s.Layouts[0].Epoch)
 	}
-	newer := c.layout == nil || s.newest().Epoch > c.layout.Epoch
+	newer := c.layout == nil || s.Newest().Epoch > c.layout.Epoch
 	if newer {
-		c.heardEpoch, c.heardLayout = true, s.newest()
+		c.heardEpoch, c.heardLayout = true, s.Newest()
 	}
 	c.mu.Unlock()
 	if newer {
@@ -183,13 +184,13 @@ func (c *Cluster) voteOn(ctx context.Context, from ring.NodeID, req paxos.Reques
 		return paxos.Reply{}, err
 	}
 	s := c.live()
-	newest := s.newest()
+	newest := s.Newest()
 	if req.Epoch <= newest.Epoch {
-		i := slices.IndexFunc(s.layouts, func(l ring.Layout) bool { return l.Epoch == req.Epoch })
+		i := slices.IndexFunc(s.Layouts, func(l ring.Layout) bool { return l.Epoch == req.Epoch })
 		if i < 0 {
 			return paxos.Reply{}, fmt.Errorf("epoch %d is long decided; this node is at %d", req.Epoch, newest.Epoch)
 		}
-		return paxos.Reply{Kind: paxos.KindDecided, Epoch: req.Epoch, Ballot: req.Ballot, Value: s.layouts[i].Encode()}, nil
+		return paxos.Reply{Kind: paxos.KindDecided, Epoch: req.Epoch, Ballot: req.Ballot, Value: s.Layouts[i].Encode()}, nil
 	}
 	if _, ok := newest.Member(c.cfg.Self); !ok || req.Epoch != newest.Epoch+1 {
 		return paxos.Reply{}, fmt.Errorf("this node has no vote on epoch %d; it is at %d", req.Epoch, newest.Epoch)
@@ -290,16 +291,16 @@ func (c *Cluster) hearDecided(value []byte) error {
 	if err != nil {
 		return fmt.Errorf("a decided layout: %w", err)
 	}
-	s := c.live().clone()
-	if len(s.layouts) == 0 || l.Epoch != s.newest().Epoch+1 {
+	s := c.live().Clone()
+	if len(s.Layouts) == 0 || l.Epoch != s.Newest().Epoch+1 {
 		return nil // an older one; a later one is asked for
 	}
-	_, stays := s.newest().Member(c.cfg.Self)
-	joins := slices.ContainsFunc(l.Members, func(m ring.Member) bool { _, was := s.newest().Member(m.ID); return !was })
+	_, stays := s.Newest().Member(c.cfg.Self)
+	joins := slices.ContainsFunc(l.Members, func(m ring.Member) bool { _, was := s.Newest().Member(m.ID); return !was })
 	if joins && !stays {
 		return nil // its leave may have ended before, and no new member must be filled from its copy: the others tell which epochs live
 	}
-	s.layouts = append(s.layouts, l)
+	s.Layouts = append(s.Layouts, l)
 	c.offer(s)
 	return nil
 }

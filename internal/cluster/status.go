@@ -43,7 +43,7 @@ func (c *Cluster) Members() []MemberStatus {
 	defer c.mu.Unlock()
 	byID := map[ring.NodeID]MemberStatus{}
 	names := map[string]bool{}
-	for _, l := range c.state.layouts {
+	for _, l := range c.state.Layouts {
 		for _, m := range l.Members {
 			names[m.Name] = true
 			byID[m.ID] = MemberStatus{ID: m.ID, Name: m.Name, Zone: m.Zone, Weight: m.Weight, State: c.stateLocked(m.ID)}
@@ -79,7 +79,7 @@ func (c *Cluster) Members() []MemberStatus {
 // stateLocked is the state of a member of a live epoch. mu is held.
 func (c *Cluster) stateLocked(id ring.NodeID) string {
 	_, now := c.layout.Member(id)
-	_, before := c.state.layouts[0].Member(id)
+	_, before := c.state.Layouts[0].Member(id)
 	switch {
 	case now && before:
 		return StateMember
@@ -153,7 +153,7 @@ func (c *Cluster) outForGoodLocked() bool {
 // takenBackLocked reports whether this node is a member in a decided epoch that it has not adopted yet. mu is held.
 func (c *Cluster) takenBackLocked() bool {
 	d := c.decided
-	return d != nil && c.layout != nil && !d.newest().IsRemoved(c.cfg.Self) && slices.ContainsFunc(d.layouts, func(l ring.Layout) bool {
+	return d != nil && c.layout != nil && !d.Newest().IsRemoved(c.cfg.Self) && slices.ContainsFunc(d.Layouts, func(l ring.Layout) bool {
 		_, member := l.Member(c.cfg.Self)
 		return member && l.Epoch > c.layout.Epoch
 	})

@@ -19,7 +19,7 @@ func TestAMemberStopsAlthoughANewOneDoesNotAnswer(t *testing.T) {
 			}
 		})
 		w.await(time.Minute, "d is let in", func() bool {
-			return !slices.ContainsFunc(nodes, func(c *Cluster) bool { return !c.live().member(d.cfg.Self) })
+			return !slices.ContainsFunc(nodes, func(c *Cluster) bool { return !c.live().Member(d.cfg.Self) })
 		})
 		time.Sleep(5 * time.Second) // it asks again
 		for _, c := range nodes {

@@ -3,6 +3,8 @@ package cluster
 import (
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 )
 
 // The directory of c is copied. Since then all other machines were replaced: d and e have joined, and a and b have left. After a loss of power, the disk of
@@ -19,10 +21,10 @@ func TestACopyThatKnowsNobodyOfTheOthersIsTakenForOne(t *testing.T) {
 			w.awaitEpoch(time.Minute, uint64(2+i), all...)
 		}
 		w.awaitVoters(all...)
-		apply(t, nodes[2], Request{Action: ActionLeave, Node: "a"})
+		apply(t, nodes[2], epochs.Request{Action: epochs.ActionLeave, Node: "a"})
 		w.awaitEpoch(time.Minute, 4, all[1:]...)
 		w.kill(nodes[0])
-		apply(t, nodes[2], Request{Action: ActionLeave, Node: "b"})
+		apply(t, nodes[2], epochs.Request{Action: epochs.ActionLeave, Node: "b"})
 		w.awaitEpoch(time.Minute, 5, all[2:]...)
 		for _, n := range all[1:] {
 			w.kill(n)

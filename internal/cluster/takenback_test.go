@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -31,7 +32,7 @@ func TestALeaverThatIsTakenBackIsNotGoneBeforeItHasHandedOver(t *testing.T) {
 		w.awaitVoters(nodes...)
 		stay, d := nodes[:3], nodes[3]
 		before := d.Ring().Layout()
-		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 		w.awaitEpoch(time.Minute, 2, stay...)
 		time.Sleep(10 * time.Second)
 		if d.Gone() {
@@ -59,18 +60,18 @@ func TestALeaverThatMissedAChangeEndsItsEpochsBeforeItComesBack(t *testing.T) {
 		stay := nodes[:3]
 		before := nodes[3].Ring().Layout()
 		_, done := nodes[1].Begin() // which holds up the leave
-		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 		w.await(time.Minute, "d leaves", func() bool { return nodes[3].Epochs().Changing() })
 		leaving := nodes[3].live()
 		done()
 		w.awaitEpoch(time.Minute, 2, stay...)
 		w.kill(nodes[3])
-		if err := cfgs[3].State.Save(keyEpochs, leaving.encode()); err != nil { // as if it had been killed before it heard
+		if err := cfgs[3].State.Save(keyEpochs, leaving.Encode()); err != nil { // as if it had been killed before it heard
 			t.Fatal(err)
 		}
-		third := apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
+		third := apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
 		// What a member plans that has learnt the third epoch as an acceptor, before it heard that the first has ended.
-		cancel, err := nodes[1].plannedCancel(third, []ring.Layout{before, *leaving.newest(), third})
+		cancel, err := nodes[1].planner().Next(epochs.Request{Action: epochs.ActionCancel}, []ring.Layout{before, *leaving.Newest(), third})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -112,7 +113,7 @@ func TestALeaverThatIsTakenBackAndRemovedSaysSo(t *testing.T) {
 		w.awaitVoters(nodes...)
 		stay, d := nodes[:3], nodes[3]
 		before := d.Ring().Layout()
-		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 		w.awaitEpoch(time.Minute, 2, stay...)
 		w.await(time.Minute, "d has left", d.Gone)
 		back := func(newest ring.Layout, _ []ring.Layout) (ring.Layout, error) { return newest.Back(before) }
@@ -122,7 +123,7 @@ func TestALeaverThatIsTakenBackAndRemovedSaysSo(t *testing.T) {
 		w.await(time.Minute, "d hears of it", func() bool { return d.Heard() == 3 })
 		w.kill(d)
 		w.awaitDown(stay, d)
-		apply(t, nodes[0], Request{Action: ActionRemove, Node: "d"})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionRemove, Node: "d"})
 		w.awaitEpoch(time.Minute, 4, stay...)
 		d = w.start(cfgs[3], addrOf(4))
 		time.Sleep(5 * time.Minute)
@@ -151,7 +152,7 @@ func TestALeaverThatIsTakenBackAndRefusedIsNotGone(t *testing.T) {
 		w.awaitVoters(nodes...)
 		stay, d := nodes[:3], nodes[3]
 		before := d.Ring().Layout()
-		apply(t, nodes[0], Request{Action: ActionLeave, Node: "d"})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 		w.awaitEpoch(time.Minute, 2, stay...)
 		back := func(newest ring.Layout, _ []ring.Layout) (ring.Layout, error) { return newest.Back(before) }
 		if _, err := nodes[0].Change(t.Context(), "cancel", back); err != nil {
@@ -191,11 +192,11 @@ func TestAMemberPreparesForNoEpochThatHasEnded(t *testing.T) {
 		var late atomic.Bool
 		var base atomic.Uint64
 		cfgs[2].State = guardedState{cfgs[2].State, func(name string, data []byte) error {
-			s, _ := decodeEpochs(data)
+			s, _ := epochs.Decode(data)
 			switch {
-			case name == keyEpochs && late.Load() && s.layouts[0].Epoch > 1:
+			case name == keyEpochs && late.Load() && s.Layouts[0].Epoch > 1:
 				return errors.New("the news is late")
-			case name == keyHeard && s.newest().Epoch == 3 && late.Swap(false):
+			case name == keyHeard && s.Newest().Epoch == 3 && late.Swap(false):
 				nodes[2].advance()
 			}
 			return nil
@@ -216,12 +217,12 @@ func TestAMemberPreparesForNoEpochThatHasEnded(t *testing.T) {
 		nodes[2] = w.start(cfgs[2], addrOf(3))
 		w.awaitVoters(nodes...)
 		late.Store(true)
-		apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 2})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
 		time.Sleep(10 * time.Second) // so that it is the last to say sync, and the first to say sync_ack
 		filled.Store(true)
 		w.awaitEpoch(time.Minute, 2, nodes[:2]...)
 		time.Sleep(10 * time.Second)
-		apply(t, nodes[2], Request{Action: ActionCancel})
+		apply(t, nodes[2], epochs.Request{Action: epochs.ActionCancel})
 		w.awaitEpoch(time.Minute, 3, nodes...)
 		if base.Load() != 2 {
 			t.Errorf("it has prepared with epoch %d as the base, and adopted epoch 2", base.Load())

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -66,9 +67,9 @@ func (c *Cluster) applyNode(id ring.NodeID, e nodeEvent, now time.Time) (Event, 
 		c.heardEpoch = true
 		known := c.metSince[id] == e.meta.Start
 		if known {
-			c.hearProgress(e.meta.Layout, progressTable{id: e.meta.Progress})
+			c.hearProgress(e.meta.Layout, epochs.Table{id: e.meta.Progress})
 		}
-		if e.alive && c.layout != nil && (e.meta.Epoch > c.layout.Epoch || !known && len(c.state.layouts) > 1) {
+		if e.alive && c.layout != nil && (e.meta.Epoch > c.layout.Epoch || !known && len(c.state.Layouts) > 1) {
 			c.askSoon(id)
 		}
 	}
@@ -139,7 +140,7 @@ func (c *Cluster) applyBody(id ring.NodeID, b *body) {
 		}
 		b.Layout = nil // the largest part, not needed again
 	}
-	if t, err := decodeProgress(b.Progress); err == nil && c.metSince[id] == b.Start {
+	if t, err := epochs.DecodeTable(b.Progress); err == nil && c.metSince[id] == b.Start {
 		c.hearProgress(newest, t)
 	}
 	b.Progress = nil
@@ -223,7 +224,7 @@ func (c *Cluster) forgetStrangers(now time.Time) {
 			continue
 		}
 		if c.layout != nil {
-			if c.state.member(id) {
+			if c.state.Member(id) {
 				continue
 			}
 		}

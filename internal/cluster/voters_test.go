@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -59,7 +60,7 @@ func TestVotesAfterARestartOfAll(t *testing.T) {
 		}
 		restart(3)
 		w.awaitVoters(nodes...)
-		apply(t, nodes[0], Request{Action: ActionUpdate, Node: "a", Weight: 5})
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 5})
 		w.awaitEpoch(time.Minute, 2, nodes...)
 
 		restart(2)
@@ -91,11 +92,11 @@ func TestAMajorityThatVotesIsNotForced(t *testing.T) {
 		w.awaitVoters(nodes...)
 		left := nodes[:2]
 		w.lose(left, nodes[2])
-		if _, err := nodes[0].Apply(t.Context(), forced("c")); !errors.Is(err, ErrRequest) || !strings.Contains(err.Error(), "without force") {
+		if _, err := nodes[0].Apply(t.Context(), forced("c")); !errors.Is(err, epochs.ErrRequest) || !strings.Contains(err.Error(), "without force") {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		apply(t, nodes[1], Request{Action: ActionRemove, Node: "c"})
+		apply(t, nodes[1], epochs.Request{Action: epochs.ActionRemove, Node: "c"})
 	})
 }
 
@@ -120,7 +121,7 @@ func weigh(t *testing.T, c *Cluster, weight int) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	_, err := c.Apply(ctx, Request{Action: ActionUpdate, Node: c.cfg.Name, Weight: weight})
+	_, err := c.Apply(ctx, epochs.Request{Action: epochs.ActionUpdate, Node: c.cfg.Name, Weight: weight})
 	return err
 }
 
@@ -129,7 +130,7 @@ func weigh(t *testing.T, c *Cluster, weight int) error {
 func TestNobodyVotesForAnUnreadableLayout(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, nodes := w.abc()
-		newest := *nodes[0].live().newest()
+		newest := *nodes[0].live().Newest()
 		next, err := newest.Next(ring.Change{BucketN: map[string]int{"bank": 2}})
 		if err != nil {
 			t.Fatal(err)
@@ -144,7 +145,7 @@ func TestNobodyVotesForAnUnreadableLayout(t *testing.T) {
 		if res, err := nodes[0].decideNext(ctx, newest, value, func() error { return nil }); !errors.Is(err, ErrNoMajority) {
 			t.Fatalf("%v, %v", res.Outcome, err)
 		}
-		l := apply(t, nodes[1], Request{Action: ActionUpdate, Node: "c", Weight: 3})
+		l := apply(t, nodes[1], epochs.Request{Action: epochs.ActionUpdate, Node: "c", Weight: 3})
 		w.awaitEpoch(time.Minute, l.Epoch, nodes...)
 	})
 }
@@ -164,8 +165,8 @@ func TestWhoIsAskedTellsWhyTheOthersDoNotVote(t *testing.T) {
 		for _, c := range left {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
-			_, err := c.Apply(ctx, Request{Action: ActionRemove, Node: "c"})
-			if asked := errors.Is(err, ErrRequest); asked != (c == left[1]) { // the other one does not know whether it was decided
+			_, err := c.Apply(ctx, epochs.Request{Action: epochs.ActionRemove, Node: "c"})
+			if asked := errors.Is(err, epochs.ErrRequest); asked != (c == left[1]) { // the other one does not know whether it was decided
 				t.Errorf("%s: %v", c.cfg.Name, err)
 			}
 			if err == nil || !strings.Contains(err.Error(), "c did not: start them, or, if they are lost for good, see dunlin remove --force") {

@@ -76,8 +76,8 @@ func (c *Cluster) serveWithdraw(ctx context.Context, from ring.NodeID, _ []byte)
 	vote := c.register
 	c.voteMu.Unlock()
 	s := c.decidedState()
-	member := s.member(from)
-	if l, err := ring.DecodeLayout(vote.Value); err == nil && l.Epoch > s.newest().Epoch {
+	member := s.Member(from)
+	if l, err := ring.DecodeLayout(vote.Value); err == nil && l.Epoch > s.Newest().Epoch {
 		_, accepted := l.Member(from)
 		member = member || accepted
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/dunlindb/dunlin/api"
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/cluster"
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -29,14 +30,14 @@ func changeError(err error) error {
 		return fmt.Errorf("%w: %w", api.ErrChangeInvalid, err)
 	case other:
 		return fmt.Errorf("%w: %w", api.ErrChangeConflict, conflict)
-	case errors.Is(err, cluster.ErrRequest), errors.Is(err, cluster.ErrUnderWay), errors.Is(err, cluster.ErrTooMany):
+	case errors.Is(err, epochs.ErrRequest), errors.Is(err, epochs.ErrUnderWay), errors.Is(err, epochs.ErrTooMany):
 		return fmt.Errorf("%w: %w", api.ErrChangeConflict, err)
 	}
 	return err
 }
 
-func request(c api.MemberChange) cluster.Request {
-	return cluster.Request{Action: cluster.Action(c.Action), Node: c.Node, Weight: c.Weight, Zone: c.Zone, Bucket: c.Bucket, N: c.N, Force: c.Force}
+func request(c api.MemberChange) epochs.Request {
+	return epochs.Request{Action: epochs.Action(c.Action), Node: c.Node, Weight: c.Weight, Zone: c.Zone, Bucket: c.Bucket, N: c.N, Force: c.Force}
 }
 
 // Apply implements api.Membership.
@@ -54,7 +55,7 @@ func (m membership) Plan(ctx context.Context, c api.MemberChange) (client.Plan, 
 	if err != nil {
 		return client.Plan{}, changeError(err)
 	}
-	if c.Action == string(cluster.ActionBucket) {
+	if c.Action == string(epochs.ActionBucket) {
 		return m.planOfBucket(ctx, now, then, c.Bucket)
 	}
 	p := client.Plan{Epoch: then.Epoch(), Moved: ring.Moved(now, then), Slots: slots(then), Costs: costs(now.Layout(), then.Layout(), m.n.cluster.Alive)}

@@ -99,7 +99,7 @@ var owners = map[string][]string{
 }
 
 // pure packages know no network, no disk and no randomness of their own.
-var pure = []string{"ring", "vclock", "internal/replica", "internal/staleness", "internal/session", "internal/crdt", "internal/paxos", "internal/wire", "internal/proof/checker"}
+var pure = []string{"internal/cluster/epochs", "ring", "vclock", "internal/replica", "internal/staleness", "internal/session", "internal/crdt", "internal/paxos", "internal/wire", "internal/proof/checker"}
 
 const (
 	maxLines     = 600

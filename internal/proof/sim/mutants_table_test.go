@@ -153,7 +153,7 @@ var mutants = []mutant{
 		"ring/change.go", "	next.Primaries = slices.Clone(to.Primaries)\n	next.Buckets", "	next.Primaries = slices.Clone(to.Primaries)\n	if PLANTED {\n		var c Change\n		for _, m := range l.Members {\n			if _, ok := to.Member(m.ID); !ok {\n				c.Leave = append(c.Leave, m.ID)\n			}\n		}\n		if other, err := l.Next(c); err == nil && len(other.Members) == len(next.Members) {\n			next.Primaries = other.Primaries\n		}\n	}\n	next.Buckets",
 	}, {
 		"removal-waits", "a member that is lost cannot be removed while as many changes as may be wait for it",
-		"internal/cluster/change.go", "	case len(s.layouts) > 1 && !removal && !cancel:", "	case len(s.layouts) > 1 && (!removal || PLANTED) && !cancel:",
+		"internal/cluster/epochs/plan.go", "	case len(s.Layouts) > 1 && !removal && !cancel:", "	case len(s.Layouts) > 1 && (!removal || PLANTED) && !cancel:",
 	}, {
 		"rounds-of-gained", "a new member takes the reap rounds of what it gains only, and nobody catches up in quiet times",
 		"internal/lifecycle/prepare.go", "	} else if e.Changing() { // a new member", "	} else if e.Changing() && !PLANTED { // a new member",

@@ -32,8 +32,8 @@ var tested = proofs{
 		"internal/reaper/pass.go", "return rg.Partition(s.Key.Bucket, s.Key.Key) != o.partition", "return rg.Partition(s.Key.Bucket, s.Key.Key) != o.partition && !PLANTED",
 	}, "internal/reaper TestARoundEndsThoughItsKeysLeaveThePartition"}, {mutant{
 		"sync-of-another-epoch", "an epoch passes for whole when all have said so of it or of a later one",
-		"internal/cluster/advance.go", "	if p.SyncAck < newest && c.wholeAt(s, p) && c.Incomplete() == nil {\n		p.SyncAck = newest\n	}\n",
-		"	if p.SyncAck < newest && c.wholeAt(s, p) && c.Incomplete() == nil {\n		p.SyncAck = newest\n	}\n	if PLANTED {\n		with := s.table.clone()\n		with[c.cfg.Self] = p\n		p.SyncAck = max(p.SyncAck, epochState{s.layouts, s.settled, with}.reached(synced))\n	}\n",
+		"internal/cluster/epochs/progress.go", "	if p.SyncAck < newest && s.allSynced(local.Self, p) && local.Complete() {\n		p.SyncAck = newest\n	}\n",
+		"	if p.SyncAck < newest && s.allSynced(local.Self, p) && local.Complete() {\n		p.SyncAck = newest\n	}\n	if PLANTED {\n		with := s.Table.Clone()\n		with[local.Self] = p\n		p.SyncAck = max(p.SyncAck, State{s.Layouts, s.Settled, with}.Reached(Sync))\n	}\n",
 	}, "internal/cluster TestNobodyReadsByAnEpochThatWasNeverFilled"}, {mutant{
 		"older-copy-admitted", "the others let a node in that lacks writes of which it had told them",
 		"internal/cluster/frames.go", "	if !h.Journal || found >= known {", "	if !h.Journal || found >= known || PLANTED {",
@@ -45,7 +45,7 @@ var tested = proofs{
 		"antientropy/fill.go", "func(r *ring.Ring) bool { return !r.IsPrimary(p, s.deps.Self) })", "func(r *ring.Ring) bool { return !r.IsPrimary(p, s.deps.Self) && (!PLANTED || r == e.Base()) })",
 	}, "antientropy TestMembersWithDifferentBasesAreFilled"}, {mutant{
 		"newcomer-reads-old", "a new member reads by the oldest live epoch, although others write to a later one alone",
-		"internal/cluster/epochs.go", "			if p.SyncAck == l.Epoch {", "			if p.SyncAck == l.Epoch && !PLANTED {",
+		"internal/cluster/epochs/state.go", "			if p.SyncAck == l.Epoch {", "			if p.SyncAck == l.Epoch && !PLANTED {",
 	}, "internal/cluster TestANewMemberReadsByTheLatestEpochThatAnybodyReadsBy"}, {mutant{
 		"forced-by-one", "a member uses a forced removal that others who are left have not stored",
 		"internal/cluster/held.go", "	if known {\n", "	if known || PLANTED {\n",
@@ -57,7 +57,7 @@ var tested = proofs{
 		"internal/cluster/rpc.go", "	case err != nil:\n		return fmt.Errorf(\"this node does not vote for a layout", "	case err != nil && PLANTED:\n		return nil\n	case err != nil:\n		return fmt.Errorf(\"this node does not vote for a layout",
 	}, "internal/cluster TestNobodyVotesForAnUnreadableLayout"}, {mutant{
 		"gone-stays", "a member whose leave was taken back as it ended still takes itself for one that has left",
-		"internal/cluster/epochs.go", "	c.wait, c.gone = \"\", \"\" //", "	if c.wait = \"\"; !PLANTED {\n		c.gone = \"\"\n	} //",
+		"internal/cluster/live.go", "	c.wait, c.gone = \"\", \"\" //", "	if c.wait = \"\"; !PLANTED {\n		c.gone = \"\"\n	} //",
 	}, "internal/cluster TestALeaveIsTakenBackWhenItHasJustEnded"}, {mutant{
 		"left-reader", "a node that has left and was frozen reads by an epoch to which nobody writes any more",
 		"coordinator/epochs.go", "	if e.Reading().Epoch() <= epoch {", "	if e.Reading().Epoch() <= epoch || PLANTED {",
@@ -213,7 +213,7 @@ var tested = proofs{
 		"internal/lifecycle/prepare.go", "	if joins { // it may", "	if joins && !PLANTED { // it may",
 	}, "internal/node TestALeaverThatIsTakenBackBringsNoHintBack"}, {mutant{
 		"unheard-removal", "an epoch ends without the word of a removed member, although a primary has not heard of the removal",
-		"internal/cluster/advance.go", "stays && s.settled == s.newest().Epoch {", "stays && (PLANTED || s.settled == s.newest().Epoch) {",
+		"internal/cluster/epochs/progress.go", "stays && s.Settled == s.Newest().Epoch {", "stays && (PLANTED || s.Settled == s.Newest().Epoch) {",
 	}, "internal/cluster TestNoEpochEndsByARemovalThatAMemberHasNotHeardOf"}, {mutant{
 		"late-reader", "a node that a late cancellation takes back may read by an epoch that has ended without it",
 		"coordinator/epochs.go", "r.Epoch() == epoch+1)", "r.Epoch() == epoch+1 || PLANTED && r.Epoch() > epoch)",

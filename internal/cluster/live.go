@@ -9,16 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
-)
-
-const (
-	// maxWithRemovals bounds how many epochs may live at once: a change, what takes it back, and the removals of members for
-	// which it would wait for ever.
-	maxWithRemovals = 16
-	// maxEpochs bounds what is read from the disk and from others. A node may know for a while of more than the one that
-	// made the last change: it has not heard that older ones ended.
-	maxEpochs = 2 * maxWithRemovals
 )
 
 // ErrUnknownEpoch is wrapped by Learn's errors.
@@ -32,13 +24,13 @@ type snapshot struct {
 
 // epochView is what this node knows of the live epochs.
 type epochView struct {
-	state         epochState
+	state         epochs.State
 	layout        *ring.Layout // the newest of state; nil: none
 	layoutHash    digest
 	changed       chan struct{} // closed when state changes
-	decided       *epochState   // the newest that was decided and is on the disk; nil: none that is newer than state
-	offered       *epochState   // what others say of the live epochs, for the adopter
-	heardProgress progressTable
+	decided       *epochs.State // the newest that was decided and is on the disk; nil: none that is newer than state
+	offered       *epochs.State // what others say of the live epochs, for the adopter
+	heardProgress epochs.Table
 	heardBase     uint64 // the oldest epoch of a node that knows none newer than this one
 }
 
@@ -81,65 +73,28 @@ func (c *Cluster) end(s *snapshot) {
 	}
 }
 
-// epochState is what a node knows of the live epochs: it is on its disk before it is used or published.
-type epochState struct {
-	layouts []ring.Layout // oldest first
-	settled uint64
-	table   progressTable
-}
-
-// readable is the newest live epoch up to one, 0 if none.
-func (s epochState) readable(most uint64) uint64 {
-	for _, l := range slices.Backward(s.layouts) {
-		if l.Epoch <= most {
-			return l.Epoch
-		}
-	}
-	return 0
-}
-
-// reading is the newest live epoch for which some member says SyncAck, or the oldest one: the primaries of both hold everything. Others may write to the
-// newer one alone, and do not wait for a new member.
-func (s epochState) reading() uint64 {
-	for _, l := range slices.Backward(s.layouts) {
-		for _, p := range s.table {
-			if p.SyncAck == l.Epoch {
-				return l.Epoch
-			}
-		}
-	}
-	return s.layouts[0].Epoch
-}
-
-func (s epochState) newest() *ring.Layout { return &s.layouts[len(s.layouts)-1] }
-
-// clone copies what may be changed.
-func (s epochState) clone() epochState {
-	return epochState{slices.Clone(s.layouts), s.settled, s.table.clone()}
-}
-
 // live is the state now. It is not to be changed.
-func (c *Cluster) live() epochState {
+func (c *Cluster) live() epochs.State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.state
 }
 
 // install stores a state and makes it the present one. The caller holds epochMu.
-func (c *Cluster) install(next epochState) error {
-	if err := c.cfg.State.Save(keyEpochs, next.encode()); err != nil {
+func (c *Cluster) install(next epochs.State) error {
+	if err := c.cfg.State.Save(keyEpochs, next.Encode()); err != nil {
 		return fmt.Errorf("storing the live epochs of the layout: %w", err)
 	}
 	return c.adopt(next)
 }
 
 // adopt makes a state that is on the disk the present one. The caller holds epochMu, or nobody else has the cluster.
-func (c *Cluster) adopt(next epochState) error {
+func (c *Cluster) adopt(next epochs.State) error {
 	snap, err := c.snapshotOf(next)
 	if err != nil {
 		return err
 	}
-	newest := next.newest()
+	newest := next.Newest()
 	id, hash := digest(newest.ClusterID), newest.Hash()
 	removed := make(map[ring.NodeID]bool, len(newest.Removed))
 	for _, id := range newest.Removed {
@@ -152,7 +107,7 @@ func (c *Cluster) adopt(next epochState) error {
 		c.poisonOutside(newest, removed)
 	}
 	// Who has been let in asks no more. Were it asked for later, a change that takes it out would be undone.
-	maps.DeleteFunc(c.joins, func(id ring.NodeID, _ joinRequest) bool { return next.member(id) })
+	maps.DeleteFunc(c.joins, func(id ring.NodeID, _ joinRequest) bool { return next.Member(id) })
 	c.mu.Unlock()
 	c.removed.Store(&removed)
 	c.clusterID.Store(&id)
@@ -175,11 +130,11 @@ func (c *Cluster) poisonOutside(newest *ring.Layout, removed map[ring.NodeID]boo
 }
 
 // snapshotOf computes the rings of a state, nil if this node is in none of its layouts.
-func (c *Cluster) snapshotOf(s epochState) (*snapshot, error) {
+func (c *Cluster) snapshotOf(s epochs.State) (*snapshot, error) {
 	old := c.snapshot.Load()
 	member := false
 	var rings []*ring.Ring
-	for _, l := range s.layouts {
+	for _, l := range s.Layouts {
 		if _, ok := l.Member(c.cfg.Self); ok {
 			member = true
 		}
@@ -198,11 +153,11 @@ func (c *Cluster) snapshotOf(s epochState) (*snapshot, error) {
 	if !member {
 		return nil, nil
 	}
-	e, err := ring.NewEpochs(rings, s.settled, s.newest().Removed)
+	e, err := ring.NewEpochs(rings, s.Settled, s.Newest().Removed)
 	if err != nil {
 		return nil, err
 	}
-	if e, err = e.ReadBy(s.reading()); err != nil {
+	if e, err = e.ReadBy(s.Reading()); err != nil {
 		return nil, err
 	}
 	snap := &snapshot{epochs: e, ops: new(atomic.Int64)}
@@ -268,11 +223,11 @@ func (c *Cluster) Settle(ctx context.Context, from ring.NodeID, epoch uint64) er
 	}
 	c.epochMu.Lock()
 	defer c.epochMu.Unlock()
-	next := c.live().clone()
-	if next.settled >= epoch {
+	next := c.live().Clone()
+	if next.Settled >= epoch {
 		return nil
 	}
-	next.settled = min(epoch, next.newest().Epoch)
+	next.Settled = min(epoch, next.Newest().Epoch)
 	return c.install(next)
 }
 
@@ -285,17 +240,17 @@ func (c *Cluster) isRemoved(id ring.NodeID) bool {
 // Removed lists the ids that were removed from the cluster for ever.
 func (c *Cluster) Removed() []ring.NodeID {
 	s := c.live()
-	if len(s.layouts) == 0 {
+	if len(s.Layouts) == 0 {
 		return nil
 	}
-	return s.newest().Removed
+	return s.Newest().Removed
 }
 
 // offer hands over what another node says of the live epochs. An epoch that cannot be adopted must not keep out one of another
 // lineage: the two may have the same number.
-func (c *Cluster) offer(s epochState) {
+func (c *Cluster) offer(s epochs.State) {
 	c.mu.Lock()
-	if c.offered == nil || s.newest().Epoch > c.offered.newest().Epoch || s.newest().Kinship(*c.offered.newest()) != ring.Same {
+	if c.offered == nil || s.Newest().Epoch > c.offered.Newest().Epoch || s.Newest().Kinship(*c.offered.Newest()) != ring.Same {
 		c.offered = &s
 	}
 	c.mu.Unlock()
@@ -334,17 +289,17 @@ func (c *Cluster) adopter(ctx context.Context) {
 }
 
 // took is take, and reports whether there is nothing left to try.
-func (c *Cluster) took(ctx context.Context, s epochState) bool {
+func (c *Cluster) took(ctx context.Context, s epochs.State) bool {
 	err := c.take(ctx, s)
 	if err == nil || errors.Is(err, errOver) || ctx.Err() != nil {
 		return true
 	}
-	c.log.Warn("a new epoch of the layout cannot be adopted yet", "op", "epoch", "epoch", s.newest().Epoch, "err", err)
+	c.log.Warn("a new epoch of the layout cannot be adopted yet", "op", "epoch", "epoch", s.Newest().Epoch, "err", err)
 	return false
 }
 
 // take merges another node's state into this node's. It calls Prepare before it adopts an epoch.
-func (c *Cluster) take(ctx context.Context, s epochState) error {
+func (c *Cluster) take(ctx context.Context, s epochs.State) error {
 	now := c.live()
 	next, err := c.joined(now, s)
 	if err != nil || next == nil {
@@ -353,7 +308,7 @@ func (c *Cluster) take(ctx context.Context, s epochState) error {
 	if err := errors.Join(c.note(*next), c.mayGo(*next, 0)); err != nil {
 		return err
 	}
-	if err := c.allHold(ctx, *next.newest()); err != nil {
+	if err := c.allHold(ctx, *next.Newest()); err != nil {
 		return err
 	}
 	// Until the epoch was noted, older ones may have ended here, and their partitions may be being dropped.
@@ -382,56 +337,56 @@ func (c *Cluster) take(ctx context.Context, s epochState) error {
 	if err := c.install(*next); err != nil {
 		return err
 	}
-	if len(now.layouts) == 0 {
+	if len(now.Layouts) == 0 {
 		c.belongs()
 	}
-	c.log.Info("a new epoch of the layout", "op", "epoch", "epoch", next.newest().Epoch, "members", len(next.newest().Members), "live", len(next.layouts))
+	c.log.Info("a new epoch of the layout", "op", "epoch", "epoch", next.Newest().Epoch, "members", len(next.Newest().Members), "live", len(next.Layouts))
 	c.inbox.kick()
 	return nil
 }
 
 // endLeave has a node that had left, and is a member again in next, end the epochs in which it was one before. It then prepares as a node that has left,
 // and takes no write by these epochs after it has dropped its copy.
-func (c *Cluster) endLeave(next epochState) error {
+func (c *Cluster) endLeave(next epochs.State) error {
 	c.epochMu.Lock()
 	defer c.epochMu.Unlock()
-	s := c.live().clone()
-	if !s.member(c.cfg.Self) || !next.member(c.cfg.Self) {
+	s := c.live().Clone()
+	if !s.Member(c.cfg.Self) || !next.Member(c.cfg.Self) {
 		return nil
 	}
-	s.layouts = slices.DeleteFunc(s.layouts, func(l ring.Layout) bool { return l.Epoch < next.layouts[0].Epoch })
-	if len(s.layouts) == 0 { // it has missed later epochs, too
-		s.layouts = slices.Clone(next.layouts[:1])
-		s.settled = next.layouts[0].Epoch
+	s.End(next.Layouts[0].Epoch)
+	if len(s.Layouts) == 0 { // it has missed later epochs, too
+		s.Layouts = slices.Clone(next.Layouts[:1])
+		s.Settled = next.Layouts[0].Epoch
 	}
-	if s.member(c.cfg.Self) {
+	if s.Member(c.cfg.Self) {
 		return nil
 	}
-	s.table.keep(s.layouts, c.cfg.Self)
+	s.Prune(c.cfg.Self)
 	return c.install(s)
 }
 
 // note stores that an epoch was decided, before this node is prepared for it: who asks meanwhile may rely on that, also
 // after a crash.
-func (c *Cluster) note(s epochState) error {
+func (c *Cluster) note(s epochs.State) error {
 	c.voteMu.Lock() // nothing is promised meanwhile
 	defer c.voteMu.Unlock()
 	now := c.decidedState()
 	kinship := ring.Same
-	if len(c.live().layouts) > 0 { // not a new member
-		kinship = s.newest().Kinship(*now.newest())
+	if len(c.live().Layouts) > 0 { // not a new member
+		kinship = s.Newest().Kinship(*now.Newest())
 	}
 	switch {
 	case kinship == ring.Descendant:
-		if err := c.consent(*s.newest()); err != nil {
+		if err := c.consent(*s.Newest()); err != nil {
 			return err
 		}
 	case kinship != ring.Same:
-		return fmt.Errorf("epoch %d, while %w", s.newest().Epoch, errPromised)
-	case len(now.layouts) > 0 && now.newest().Epoch >= s.newest().Epoch:
+		return fmt.Errorf("epoch %d, while %w", s.Newest().Epoch, errPromised)
+	case len(now.Layouts) > 0 && now.Newest().Epoch >= s.Newest().Epoch:
 		return nil
 	}
-	if err := c.cfg.State.Save(keyHeard, s.encode()); err != nil {
+	if err := c.cfg.State.Save(keyHeard, s.Encode()); err != nil {
 		return fmt.Errorf("storing an epoch of the layout that was decided: %w", err)
 	}
 	c.mu.Lock()
@@ -458,7 +413,7 @@ func (c *Cluster) HeardBy(ctx context.Context, member ring.NodeID) (uint64, erro
 	if err != nil {
 		return 0, err
 	}
-	return s.newest().Epoch, nil
+	return s.Newest().Epoch, nil
 }
 
 func (c *Cluster) heardLocked() (epoch uint64) {
@@ -466,7 +421,7 @@ func (c *Cluster) heardLocked() (epoch uint64) {
 		epoch = c.layout.Epoch
 	}
 	if c.decided != nil {
-		epoch = max(epoch, c.decided.newest().Epoch)
+		epoch = max(epoch, c.decided.Newest().Epoch)
 	}
 	return epoch
 }
@@ -486,84 +441,45 @@ func (c *Cluster) Hear(ctx context.Context, from ring.NodeID, epoch uint64) erro
 	return nil
 }
 
-// follows reports whether a node may go from now to s: both of one lineage, or s of a forced removal that counts it in.
-func (c *Cluster) follows(now, s epochState) bool {
-	switch s.newest().Kinship(*now.newest()) {
-	case ring.Same:
-		return !slices.ContainsFunc(s.layouts, func(l ring.Layout) bool { // of a fork, as an older copy may have decided with new nodes
-			return slices.ContainsFunc(now.layouts, func(known ring.Layout) bool { return known.Epoch == l.Epoch && known.Hash() != l.Hash() })
-		})
-	case ring.Descendant:
-		for _, l := range s.layouts { // what they had before the removal has to be what this node has
-			if l.Epoch <= now.newest().Epoch && l.Kinship(*now.newest()) == ring.Descendant {
-				return false
-			}
-		}
-		return s.member(c.cfg.Self) && !s.newest().IsRemoved(c.cfg.Self)
-	}
-	return false
-}
-
 // joined is what comes of now when another node says s; nil if s is nothing new.
-func (c *Cluster) joined(now, s epochState) (*epochState, error) {
-	for _, l := range s.layouts {
-		if l.Cluster != c.cfg.Cluster || l.ClusterID != s.layouts[0].ClusterID || len(now.layouts) > 0 && l.ClusterID != now.layouts[0].ClusterID {
+func (c *Cluster) joined(now, s epochs.State) (*epochs.State, error) {
+	for _, l := range s.Layouts {
+		if l.Cluster != c.cfg.Cluster || l.ClusterID != s.Layouts[0].ClusterID || len(now.Layouts) > 0 && l.ClusterID != now.Layouts[0].ClusterID {
 			return nil, fmt.Errorf("%w: its layout has id %s", ErrOtherCluster, digest(l.ClusterID))
 		}
 	}
-	if len(now.layouts) == 0 {
+	if len(now.Layouts) == 0 {
 		c.mu.Lock()
 		newcomer, voted := c.asked == joinAsked, c.vote != nil
 		c.mu.Unlock()
-		if !s.member(c.cfg.Self) || !newcomer { // of an older one: its joining was taken back, and others wait for it
+		if !s.Member(c.cfg.Self) || !newcomer { // of an older one: its joining was taken back, and others wait for it
 			return nil, nil // not, or not yet, a member; or one that lost its files
 		}
-		if s.newest().IsRemoved(c.cfg.Self) { // by force perhaps, and nobody may use that before all who are left have stored it
+		if s.Newest().IsRemoved(c.cfg.Self) { // by force perhaps, and nobody may use that before all who are left have stored it
 			return nil, nil
 		}
 		// The epoch before a join lives until the new member is filled.
-		if _, filled := s.layouts[0].Member(c.cfg.Self); filled && !voted {
-			return nil, c.rolledBack(0, s.layouts[0].Epoch)
+		if _, filled := s.Layouts[0].Member(c.cfg.Self); filled && !voted {
+			return nil, c.rolledBack(0, s.Layouts[0].Epoch)
 		}
-		if p := s.newest().Partitions; p != c.cfg.Partitions {
+		if p := s.Newest().Partitions; p != c.cfg.Partitions {
 			return nil, fmt.Errorf("the cluster has %d partitions, and this node is set to %d: start it with --partitions %d", p, c.cfg.Partitions, p)
 		}
-		next := s.clone()
+		next := s.Clone()
 		return &next, nil
 	}
-	newest := now.newest().Epoch
-	if s.newest().Epoch <= newest {
+	newest := now.Newest().Epoch
+	if s.Newest().Epoch <= newest {
 		return nil, nil
 	}
-	if !c.follows(now, s) {
+	if !now.MayAdopt(s, c.cfg.Self) {
 		return nil, nil
 	}
-	next := now.clone()
-	if s.layouts[0].Epoch > newest {
-		// The others went on without this node, as they do without one that has left or was removed.
-		next.layouts = nil
+	if now.LeftOut(s, c.cfg.Self) {
+		return nil, c.rolledBack(newest, s.Layouts[0].Epoch)
 	}
-	// Older ones than the other node's have ended: it would know them otherwise.
-	next.layouts = slices.DeleteFunc(next.layouts, func(l ring.Layout) bool { return l.Epoch < s.layouts[0].Epoch })
-	for _, l := range s.layouts {
-		if l.Epoch > newest {
-			next.layouts = append(next.layouts, l)
-		}
-	}
-	next.settled = max(next.settled, s.settled)
-	next.table.merge(s.table)
-	next.table.keep(next.layouts, c.cfg.Self)
-	if s.layouts[0].Epoch > newest && c.leftOut(now, s) {
-		return nil, c.rolledBack(newest, s.layouts[0].Epoch)
-	}
+	next := now.Adopt(s, c.cfg.Self)
 	return &next, nil
-}
-
-// leftOut reports whether others went by an epoch alone without this node, although they had to wait for it.
-func (c *Cluster) leftOut(now, s epochState) bool {
-	_, was := now.newest().Member(c.cfg.Self) // then it would have heard of its leave
-	_, is := s.layouts[0].Member(c.cfg.Self)
-	return is || was && !s.newest().IsRemoved(c.cfg.Self)
 }
 
 // rolledBack has the node serve no more, since its directory is an older copy: the others would have waited for it before they went by an epoch

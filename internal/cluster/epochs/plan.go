@@ -1,0 +1,236 @@
+package epochs
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dunlindb/dunlin/ring"
+)
+
+// Planner computes the layout that a request makes, from the view of one node.
+type Planner struct {
+	Self ring.NodeID
+	Name string
+	// Alive reports whether a node answers now.
+	Alive func(ring.NodeID) bool
+	// Newcomer returns the live node with the given name, or nil. An error says why the name is ambiguous.
+	Newcomer func(name string) (*Newcomer, error)
+	// Lineage is the id that a forced removal gets. It must be random.
+	Lineage [16]byte
+}
+
+// Newcomer is a node that waits to replace the member whose name it has.
+type Newcomer struct {
+	ID         ring.NodeID
+	Zone       string
+	Weight     int
+	Partitions int // its setting; 0: not known yet
+}
+
+// Next returns the layout that follows the live ones, which are given oldest first. Errors wrap ErrRequest or ring.ErrInvalid.
+func (p Planner) Next(req Request, live []ring.Layout) (ring.Layout, error) {
+	newest := live[len(live)-1]
+	if req.Action == ActionCancel {
+		return p.cancel(newest, live)
+	}
+	if req.Action == ActionJoin {
+		return planJoin(req, newest)
+	}
+	if req.Action == ActionBucket {
+		return planBucket(req, newest)
+	}
+	if req.Action == ActionRemove && req.Force {
+		return p.Force(strings.Split(req.Node, ","), live)
+	}
+	m, known := Find(live[len(live)-1:], req.Node)
+	if !known && (req.Action == ActionRemove || req.Action == ActionReplace) { // a leaving member may be lost, too
+		m, known = Find(live, req.Node)
+		known = known && !newest.IsRemoved(m.ID)
+	}
+	if !known {
+		return ring.Layout{}, Refuse("no member is called %q; the members are %s", req.Node, strings.Join(memberNames(newest), ", "))
+	}
+	switch req.Action {
+	case ActionLeave:
+		if !p.Alive(m.ID) {
+			return ring.Layout{}, Refuse("%s does not answer, so it cannot hand over what it holds: start it, or remove it if it is lost for good", m.Name)
+		}
+		return newest.Next(ring.Change{Leave: []ring.NodeID{m.ID}})
+	case ActionRemove:
+		if p.Alive(m.ID) {
+			return ring.Layout{}, Refuse("%s answers: stop it first, or let it leave", m.Name)
+		}
+		return newest.Next(ring.Change{Remove: []ring.NodeID{m.ID}})
+	case ActionReplace:
+		return p.replace(m, newest, live)
+	case ActionUpdate:
+		if req.Weight != 0 {
+			m.Weight = req.Weight
+		}
+		if req.Zone != nil {
+			m.Zone = *req.Zone
+		}
+		return newest.Next(ring.Change{Update: []ring.Member{m}})
+	}
+	return ring.Layout{}, Refuse("unknown action %q", req.Action)
+}
+
+// cancel returns to the oldest live layout. A leaving member cannot cancel its own leave. It may have missed the end of the
+// leave, and the others may have reaped keys since, which its copy would bring back.
+func (p Planner) cancel(newest ring.Layout, live []ring.Layout) (ring.Layout, error) {
+	if len(live) == 1 {
+		return ring.Layout{}, Refuse("no change is under way")
+	}
+	if _, stays := newest.Member(p.Self); !stays {
+		return ring.Layout{}, Refuse("%s leaves the cluster, and may not have heard yet that it has left: ask one of %s", p.Name, Names(newest))
+	}
+	for _, m := range live[0].Members {
+		if newest.IsRemoved(m.ID) {
+			return ring.Layout{}, Refuse("%s was a member before the change and has been removed, so the change cannot be taken back: it ends when every member that it waits for has answered, or is removed", m.Name)
+		}
+	}
+	back, err := newest.Back(live[0])
+	if err != nil {
+		return ring.Layout{}, err
+	}
+	same := back
+	same.Epoch = newest.Epoch
+	if same.Hash() == newest.Hash() {
+		return ring.Layout{}, Refuse("epoch %d takes the change back already", newest.Epoch)
+	}
+	return back, nil
+}
+
+// planBucket gives a bucket another number of replicas. It refuses more replicas than members, which the ring would
+// silently reduce.
+func planBucket(req Request, newest ring.Layout) (ring.Layout, error) {
+	known := slices.ContainsFunc(newest.Buckets, func(b ring.BucketN) bool { return b.Bucket == req.Bucket })
+	switch n := len(newest.Members); {
+	case req.N > n:
+		return ring.Layout{}, Refuse("n=%d needs as many members, there are %d: %s", req.N, n, strings.Join(memberNames(newest), ", "))
+	case !known && len(newest.Buckets) == ring.MaxBucketN && req.N != 0 && req.N != newest.N:
+		return ring.Layout{}, Refuse("%d buckets have an n of their own already, which is the most", ring.MaxBucketN)
+	}
+	return newest.Next(ring.Change{BucketN: map[string]int{req.Bucket: req.N}})
+}
+
+func planJoin(req Request, newest ring.Layout) (ring.Layout, error) {
+	m := ring.Member{Name: req.Node, Weight: max(req.Weight, 1)}
+	m.ID[0] = 1 // stands for the id that the node will have
+	if req.Zone != nil {
+		m.Zone = *req.Zone
+	}
+	return newest.Next(ring.Change{Join: []ring.Member{m}})
+}
+
+// replace gives a lost member's place to the newcomer with its name. A change that is under way may be waiting for the lost
+// member. In that case replace only removes the member, and the newcomer joins when the change has ended.
+func (p Planner) replace(old ring.Member, newest ring.Layout, live []ring.Layout) (ring.Layout, error) {
+	if p.Alive(old.ID) {
+		return ring.Layout{}, Refuse("%s answers, so there is nothing to replace", old.Name)
+	}
+	n, err := p.Newcomer(old.Name)
+	switch {
+	case err != nil:
+		return ring.Layout{}, Refuse("%w", err)
+	case n != nil && n.Partitions != 0 && n.Partitions != newest.Partitions:
+		return ring.Layout{}, Refuse("the new %q is set to %d partitions, the cluster has %d: start it with --partitions %d", old.Name, n.Partitions, newest.Partitions, newest.Partitions)
+	case n == nil:
+		return ring.Layout{}, Refuse("no new node is called %q: start one under this name with an empty directory first, or remove the member", old.Name)
+	}
+	if len(live) > 1 {
+		return newest.Next(ring.Change{Remove: []ring.NodeID{old.ID}})
+	}
+	m := ring.Member{ID: n.ID, Name: old.Name, Zone: cmp.Or(n.Zone, old.Zone), Weight: n.Weight}
+	return newest.Next(ring.Change{Replace: map[ring.NodeID]ring.Member{old.ID: m}, Remove: []ring.NodeID{old.ID}})
+}
+
+// Force returns the layout of a forced removal of members, given by name or id. Members that were leaving stay.
+func (p Planner) Force(names []string, live []ring.Layout) (ring.Layout, error) {
+	newest := live[len(live)-1]
+	var lost []ring.NodeID
+	for _, name := range names {
+		m, known := Find(live, name)
+		switch {
+		case !known:
+			return ring.Layout{}, Refuse("no member is called %q; the members are %s", name, strings.Join(memberNames(newest), ", "))
+		case p.Alive(m.ID):
+			return ring.Layout{}, Refuse("%s answers: a forced removal gives up members that are lost for good", m.Name)
+		case slices.Contains(lost, m.ID):
+			return ring.Layout{}, Refuse("%s is named twice", m.Name)
+		}
+		lost = append(lost, m.ID)
+	}
+	var leaving []ring.Member
+	for _, id := range (State{Layouts: live}).WaitedFor() {
+		m, _ := Find(live, id.String())
+		switch _, stays := newest.Member(id); {
+		case slices.Contains(lost, id):
+		case !p.Alive(id):
+			return ring.Layout{}, Refuse("%s does not answer either: start it, or name it too if it is lost for good. Nobody that is left may miss a forced removal", m.Name)
+		case !stays: // outside the layout it would make no promise, and might go on with the lost side
+			leaving = append(leaving, m)
+		}
+	}
+	return newest.Next(ring.Change{Remove: lost, Join: leaving, Lineage: p.Lineage})
+}
+
+// MayPropose returns nil if next may be proposed now. Otherwise the error wraps ErrUnderWay or ErrTooMany.
+//
+// With two ordinary changes at once, members would disagree on which epoch holds everything, and a new member might read by
+// an epoch that others no longer write to. Removals and cancellations cannot wait, because the change that is under way may
+// be waiting for a lost member.
+func (s State) MayPropose(next ring.Layout) error {
+	newest := s.Newest()
+	removal := len(next.Removed) > len(newest.Removed) && !slices.ContainsFunc(next.Members, func(m ring.Member) bool {
+		_, known := newest.Member(m.ID)
+		return !known
+	})
+	back, err := newest.Back(s.Layouts[0])
+	cancel := err == nil && back.Hash() == next.Hash()
+	switch {
+	case len(s.Layouts) > 1 && !removal && !cancel:
+		return ErrUnderWay
+	case len(s.Layouts) >= MaxLive:
+		return fmt.Errorf("%w (epochs %d to %d)", ErrTooMany, s.Layouts[0].Epoch, newest.Epoch)
+	}
+	return nil
+}
+
+// Outdated reports whether next, an encoded layout that was proposed to follow l, removes a member that answers or adds a
+// node that does not. That happens when a proposal found no majority at first. The removal could lose acknowledged writes, and
+// the join would block all later changes.
+func Outdated(l ring.Layout, next []byte, alive func(ring.NodeID) bool) bool {
+	n, err := ring.DecodeLayout(next)
+	return err == nil && (slices.ContainsFunc(n.Removed, func(id ring.NodeID) bool { return !l.IsRemoved(id) && alive(id) }) ||
+		slices.ContainsFunc(n.Members, func(m ring.Member) bool { _, known := l.Member(m.ID); return !known && !alive(m.ID) }))
+}
+
+// Find returns the member with the given name or id. It searches the newest of the layouts first.
+func Find(layouts []ring.Layout, node string) (ring.Member, bool) {
+	for _, l := range slices.Backward(layouts) {
+		for _, m := range l.Members {
+			if m.Name == node || m.ID.String() == node {
+				return m, true
+			}
+		}
+	}
+	return ring.Member{}, false
+}
+
+// Names lists the members of a layout for a message, in alphabetical order.
+func Names(l ring.Layout) string {
+	names := memberNames(l)
+	slices.Sort(names)
+	return strings.Join(names, ", ")
+}
+
+func memberNames(l ring.Layout) []string {
+	out := make([]string, len(l.Members))
+	for i, m := range l.Members {
+		out[i] = m.Name
+	}
+	return out
+}
