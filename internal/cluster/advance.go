@@ -26,7 +26,7 @@ func (c *Cluster) advance() (changed bool) {
 	next.Table.Merge(c.heardProgress)
 	c.heardProgress = epochs.Table{}
 	heardBase := c.heardBase
-	alone := c.stopReason != "" || c.gone != ""
+	alone := c.Stopped() || c.gone != ""
 	c.mu.Unlock()
 	next.Prune(c.cfg.Self)
 	if slices.Contains(next.WaitedFor(), c.cfg.Self) && !alone {

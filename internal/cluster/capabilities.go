@@ -50,7 +50,7 @@ func (c *Cluster) Able(want Capabilities) bool {
 
 // Lacking lists the members of the live epochs that are not known to have all wanted capabilities.
 func (c *Cluster) Lacking(want Capabilities) (out []ring.NodeID) {
-	seen := c.acceptedStarts()
+	seen := c.accepted.latest()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, id := range c.counted() {
@@ -66,7 +66,7 @@ func (c *Cluster) compareCapabilities() *commonCapabilities {
 	c.commonMu.Lock() // an older result must not replace a newer one
 	defer c.commonMu.Unlock()
 	common := &commonCapabilities{snapshot: c.snapshot.Load(), all: AllCapabilities}
-	seen := c.acceptedStarts()
+	seen := c.accepted.latest()
 	c.mu.Lock()
 	for _, id := range c.counted() {
 		common.all &= c.capabilitiesOf(id, seen)
@@ -74,12 +74,6 @@ func (c *Cluster) compareCapabilities() *commonCapabilities {
 	c.mu.Unlock()
 	c.common.Store(common)
 	return common
-}
-
-func (c *Cluster) acceptedStarts() map[ring.NodeID]uint64 {
-	c.seenMu.Lock()
-	defer c.seenMu.Unlock()
-	return c.seen // replaced, never changed
 }
 
 // counted are the members whose capabilities count: those of the live epochs, and of a decided epoch that this node
@@ -120,7 +114,7 @@ func (c *Cluster) ownCapabilities() Capabilities { return AllCapabilities &^ c.c
 // meetRestarted connects to live members whose gossip tells of a start that they have not connected with yet:
 // capabilitiesOf waits for the connection.
 func (c *Cluster) meetRestarted() {
-	seen := c.acceptedStarts()
+	seen := c.accepted.latest()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, id := range c.counted() {

@@ -45,13 +45,16 @@ type Cluster struct {
 	clusterID atomic.Pointer[digest]
 	hello     atomic.Pointer[[]byte]
 	journal   atomic.Pointer[Journal]
+	outage    atomic.Pointer[outage] // nil: in service; set with mu held
 	counts    counters
 	fatal     chan error
 
 	common   atomic.Pointer[commonCapabilities] // nil: not compared yet
-	commonMu sync.Mutex                         // held while they are compared, and taken before seenMu and mu
+	commonMu sync.Mutex                         // held while they are compared, and taken before the lock of accepted and mu
 
-	startTable
+	accepted startTable
+	// atStarts has the latest starts of this directory, oldest first, each followed by the last frame that the journal held then.
+	atStarts []uint64
 
 	// epochMu serialises what moves the live epochs on: it is held over disk writes, and taken before mu.
 	epochMu sync.Mutex
@@ -142,11 +145,11 @@ func New(cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{
-		cfg:        cfg,
-		log:        cfg.Logger,
-		founding:   founding(&cfg),
-		fatal:      make(chan error, 1),
-		startTable: startTable{seen: map[ring.NodeID]uint64{}, frames: map[ring.NodeID]uint64{}},
+		cfg:      cfg,
+		log:      cfg.Logger,
+		founding: founding(&cfg),
+		fatal:    make(chan error, 1),
+		accepted: startTable{state: cfg.State},
 		peerTable: peerTable{
 			peers: map[ring.NodeID]*remote{}, copies: map[ring.NodeID]refusedStart{}, bodies: map[ring.NodeID]*body{}, want: map[string]bool{}, logged: map[string]time.Time{},
 		},

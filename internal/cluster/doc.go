@@ -4,7 +4,7 @@
 // A crash, a cut or a silent peer changes Alive and nothing else; only a layout moves ownership. The package
 // founds the first layout by a vote of the nodes that the seeds list names, keeps layout, votes, start ids and
 // peers on disk through State, finds lost peers again, and recognises a data directory that was rolled back or
-// copied.
+// copied. Its part epochs has the rules for plans and progress, without I/O.
 //
 // It must not know storage, transport, HTTP, keys or quorums. It is the only package that imports memberlist.
 //
@@ -15,6 +15,13 @@
 //   - What memberlist's callbacks see is copied and queued; nothing of ours runs under memberlist's locks but
 //     the decoding of a node's metadata.
 //
-// Goroutines: one event loop (decides, calls subscribers) and one joiner (looks for lost peers), both started by
-// Start and awaited by Stop and Kill; beside them memberlist's own.
+// Goroutines: Start starts six, and Stop and Kill wait for them.
+//   - run is the event loop. It applies gossip, founds the cluster, advances the epochs and calls subscribers.
+//   - rejoin looks for seeds and lost peers.
+//   - adopter prepares this node for new epochs and adopts them.
+//   - asker fetches the live epochs of peers.
+//   - joiner asks the members to admit this node.
+//   - admitter proposes layouts for the nodes that have asked.
+//
+// Single calls to peers run in short goroutines, for which Stop and Kill wait, too. memberlist has its own.
 package cluster

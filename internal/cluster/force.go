@@ -209,7 +209,7 @@ func (c *Cluster) callForce(ctx context.Context, to ring.NodeID, m *forceMessage
 	}
 	b, err := c.peersRPC.Call(ctx, to, EndpointForce, m.encode())
 	if err != nil {
-		return false, err
+		return false, withReason(err)
 	}
 	return decodePromised(b)
 }

@@ -2,10 +2,8 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/wire"
@@ -22,9 +20,6 @@ const EndpointFrame = "layout.frame"
 
 // maxFound bounds how many starts may pass without a peer that then still notices a copy.
 const maxFound = 100
-
-// framesDelay is how often frames of peers are written to the disk at most.
-const framesDelay = 2 * time.Second
 
 // tellAgain is after how long a peer is told the same frame again: a process that went back with its virtual machine takes it for told.
 const tellAgain = 10 * time.Second
@@ -63,18 +58,6 @@ func (f framed) Save(name string, data []byte) error {
 
 // toldFrames are what this node last told its peers, and what it had told before that.
 type toldFrames struct{ before, latest uint64 }
-
-// startTable is what peers have told of their starts and their journals.
-type startTable struct {
-	seenMu sync.Mutex
-	seen   map[ring.NodeID]uint64 // latest start id accepted from each peer
-	frames map[ring.NodeID]uint64 // the last synced journal frame that each peer told of
-
-	framesChanged bool
-	framesSaved   time.Time
-
-	atStarts []uint64 // the latest starts of this directory, oldest first, each with the last frame that its journal held then
-}
 
 // SetJournal has peers told of this node's journal. It is called once, before peers are connected to. After an error, the node must not serve:
 // an older copy could add frames, and pass for the latest one at its next start.
@@ -139,7 +122,7 @@ func (c *Cluster) tellFrames(ctx context.Context) {
 			defer cancel()
 			b, err := c.peersRPC.Call(ctx, id, EndpointFrame, m.encode())
 			if known, bad := decodeFrame(b); err == nil && bad == nil && known.frame > j.Synced() { // a virtual machine was put back, with its memory
-				c.Refused(id, fmt.Sprintf("%s: this process had told of frame %d of its journal, which now ends before that; bring it back with an empty directory as a new node", RolledBack, known.frame))
+				c.refused(id, ErrRolledBack, fmt.Sprintf("%s: this process had told of frame %d of its journal, which now ends before that; bring it back with an empty directory as a new node", RolledBack, known.frame))
 			}
 			c.mu.Lock()
 			defer c.mu.Unlock()
@@ -178,63 +161,15 @@ func (c *Cluster) serveFrame(_ context.Context, from ring.NodeID, body []byte) (
 	if err != nil {
 		return nil, err
 	}
-	c.seenMu.Lock()
-	defer c.seenMu.Unlock()
-	if c.seen[from] != m.start {
-		return nil, errors.New("of another start than the latest one")
+	last, err := c.accepted.noteFrame(from, m)
+	if err != nil {
+		return nil, err
 	}
-	if m.frame > c.frames[from] {
-		c.frames[from], c.framesChanged = m.frame, true
-	}
-	return frameMessage{m.start, c.frames[from]}.encode(), nil
+	return frameMessage{m.start, last}.encode(), nil
 }
 
-// compareFrames refuses a peer that has started again, if its journal ended before a frame that it had told of. Any start since the one that this
-// node has accepted last may have shown that: a copy that runs alone adds frames, which must not pass for those that it lacks. seenMu is held.
-func (c *Cluster) compareFrames(id ring.NodeID, h *hello) error {
-	known, found := c.frames[id], h.Frame
-	accepted := slices.Index(h.Starts, c.seen[id])
-	for i := 1; i < len(h.AtStarts); i += 2 {
-		if slices.Index(h.Starts, h.AtStarts[i-1]) > accepted {
-			found = min(found, h.AtStarts[i])
-		}
-	}
-	if !h.Journal || found >= known {
-		return nil
-	}
-	return fmt.Errorf("%w: node %s had frames up to %d of its journal when it was started, and had told of %d; bring it back with an empty directory as a new node", ErrRolledBack, id, found, known)
-}
-
-// saveFrames writes what peers told, at most every framesDelay unless it is urgent. What is lost with a crash in between is
-// told again by peers that still run.
 func (c *Cluster) saveFrames(urgent bool) {
-	c.seenMu.Lock()
-	defer c.seenMu.Unlock()
-	if !c.framesChanged || !urgent && time.Since(c.framesSaved) < framesDelay {
-		return
-	}
-	c.framesSaved = time.Now()
-	if err := c.cfg.State.Save(keyFrames, encodeSeen(c.frames)); err != nil {
+	if err := c.accepted.saveFrames(urgent); err != nil {
 		c.log.Warn("frames of peers could not be stored", "op", "save", "err", err)
-		return
 	}
-	c.framesChanged = false
-}
-
-func (c *Cluster) loadFrames() error {
-	raw, err := c.read(keyFrames)
-	if err != nil || raw == nil {
-		return err
-	}
-	if c.frames, err = decodeSeen(raw); err != nil {
-		return damaged(keyFrames, err)
-	}
-	return nil
-}
-
-// stopServing makes this process not ready for good. The reason is for people.
-func (c *Cluster) stopServing(reason string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.stopServingLocked(reason)
 }

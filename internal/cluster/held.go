@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
@@ -15,9 +14,6 @@ import (
 // A forced removal is made when all who are left have stored it, and nobody uses it before. So whoever meets a node that uses it knows that
 // the others go on with that node. And as long as one of them has not stored it, that one may still go on with the members that had seemed
 // lost: then the removal comes to nothing, and the others forget it.
-
-// errOver says that a member that is left can never go by a forced removal.
-var errOver = errors.New("the forced removal came to nothing")
 
 // pendingLocked is the layout of a forced removal that this node has stored and does not use yet; nil: none. mu is held.
 func (c *Cluster) pendingLocked() *ring.Layout {
@@ -160,7 +156,7 @@ func (c *Cluster) askHolders(ctx context.Context, l ring.Layout) (used bool, err
 			uses.Store(true)
 			return nil
 		}
-		if err != nil && strings.Contains(err.Error(), errOver.Error()) {
+		if errors.Is(err, errOver) {
 			over.Store(true)
 		}
 		if p != nil && p.proposer == m.ID && p.layout.Hash() == l.Hash() {

@@ -3,26 +3,11 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
 )
-
-// RolledBack begins the reason of every refusal that means: this id's directory went back in time or exists
-// twice. It travels in the transport's handshake, and a node that hears it about itself stops serving.
-const RolledBack = "rolled back or copied directory"
-
-// ErrRolledBack is wrapped by Verify's errors of that kind.
-var ErrRolledBack = errors.New(RolledBack)
-
-// WasRemoved begins the reason of a refusal that means: this id was removed from the cluster for ever.
-const WasRemoved = "removed from the cluster"
-
-// ErrRemoved is wrapped by Verify's errors of that kind.
-var ErrRemoved = errors.New(WasRemoved)
 
 // ErrOtherCluster is wrapped by Verify's error about a peer of another cluster.
 var ErrOtherCluster = errors.New("another cluster")
@@ -41,7 +26,7 @@ type hello struct {
 	Lineages  [][16]byte
 	Journal   bool     // the rest is known; since format 3
 	Frame     uint64   // the last one of the journal when the process started
-	AtStarts  []uint64 // as in startTable
+	AtStarts  []uint64 // as in Cluster.atStarts
 }
 
 func (h *hello) fields() []any {
@@ -91,7 +76,7 @@ func (c *Cluster) Verify(id ring.NodeID, raw []byte) error {
 		return fmt.Errorf("hello: %w", err)
 	}
 	err = c.verify(id, h)
-	older := errors.Is(err, ErrRolledBack) && c.storedMore(id, h)
+	older := errors.Is(err, ErrRolledBack) && c.accepted.knowsMore(id, h)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.copies, id)
@@ -113,14 +98,6 @@ type refusedStart struct {
 	restored bool
 }
 
-// storedMore reports whether this node has stored a start or a frame of a peer that its hello lacks.
-func (c *Cluster) storedMore(id ring.NodeID, h *hello) bool {
-	c.seenMu.Lock()
-	defer c.seenMu.Unlock()
-	held, known := c.seen[id]
-	return known && (!slices.Contains(h.Starts, held) || held != h.Starts[len(h.Starts)-1] && c.compareFrames(id, h) != nil)
-}
-
 // checkCopies has this node serve no more if it takes most members for copies: mostly the cluster was restored, and this directory was not. It would
 // pass on later deletes to nodes that have joined since, and through them to all. mu is held.
 func (c *Cluster) checkCopies() {
@@ -134,13 +111,14 @@ func (c *Cluster) checkCopies() {
 		}
 	}
 	if 2*refused > len(c.layout.Members) {
-		c.stopServingLocked(RolledBack + ": this node takes most members for older copies. If the cluster was restored, this node was not: bring it back with an empty directory. If not, the others are older copies")
+		c.stopServingLocked(outage{cause: causeCopy, text: RolledBack + ": this node takes most members for older copies. If the cluster was restored, this node was not: bring it back with an empty directory. If not, the others are older copies"})
 	}
 }
 
-// knowsBetter reports whether a peer that takes this node for a copy is one itself. After a cluster was restored, an older copy that is put back
-// later remembers more of each member than there is. Then the two refuse each other, and the one that most members have accepted is right.
-func (c *Cluster) knowsBetter(id ring.NodeID) bool {
+// peerIsTheStaleCopy reports whether a peer that refuses this node as a copy is one itself. After a cluster was restored, a
+// directory that is put back later remembers more of each member than there is. The two then refuse each other, and the
+// node that most members have accepted is right.
+func (c *Cluster) peerIsTheStaleCopy(id ring.NodeID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.copies[id].restored && c.metMostLocked()
@@ -194,7 +172,7 @@ func (c *Cluster) verify(id ring.NodeID, h *hello) error {
 	if err := c.checkLive(id, h); err != nil {
 		return err
 	}
-	if err := c.remember(id, h); err != nil {
+	if err := c.accepted.accept(id, h); err != nil {
 		return err
 	}
 	c.compareCapabilities()
@@ -253,50 +231,4 @@ func (c *Cluster) checkLive(id ring.NodeID, h *hello) error {
 		return fmt.Errorf("%w: node %s is alive at %s with a start that this directory does not know; bring it back with an empty directory as a new node", ErrRolledBack, id, p.GossipAddr)
 	}
 	return nil
-}
-
-// remember compares the hello with the latest start id accepted from the peer and stores a newer one.
-func (c *Cluster) remember(id ring.NodeID, h *hello) error {
-	latest := h.Starts[len(h.Starts)-1]
-	c.seenMu.Lock()
-	defer c.seenMu.Unlock()
-	held, known := c.seen[id]
-	forgotten := len(h.Starts) == maxStarts && h.Journal // then its journal tells
-	if known && !forgotten && !slices.Contains(h.Starts, held) {
-		return fmt.Errorf("%w: node %s has started later than this directory knows; bring it back with an empty directory as a new node", ErrRolledBack, id)
-	}
-	if known && held == latest {
-		return nil
-	}
-	if !known { // a frame says nothing without the start that told it
-		delete(c.frames, id)
-	}
-	if err := c.compareFrames(id, h); err != nil {
-		return err
-	}
-	if !known && len(c.seen) >= maxPeers {
-		return fmt.Errorf("start ids of %d nodes are held already; a new one is not accepted", len(c.seen))
-	}
-	next := maps.Clone(c.seen)
-	next[id] = latest
-	if err := c.cfg.State.Save(keySeen, encodeSeen(next)); err != nil {
-		return fmt.Errorf("storing the start id of node %s: %w", id, err)
-	}
-	c.seen = next
-	return nil
-}
-
-// Refused takes the reason for which a peer refused this node's hello. One that says that this directory was
-// rolled back or copied makes the node not ready for as long as the process lives.
-func (c *Cluster) Refused(id ring.NodeID, reason string) {
-	c.log.Warn("a peer refused this node", "op", "hello", "peer", id, "reason", reason)
-	if strings.Contains(reason, RolledBack) && c.knowsBetter(id) {
-		return
-	}
-	if strings.Contains(reason, RolledBack) || strings.Contains(reason, WasRemoved) {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.refusal = c.refusal || c.stopReason == ""
-		c.stopServingLocked(fmt.Sprintf("refused by node %s: %.400s", id, reason))
-	}
 }

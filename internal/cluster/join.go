@@ -355,7 +355,7 @@ func (c *Cluster) joiner(ctx context.Context) {
 func (c *Cluster) mayJoin() *ring.Layout {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.layout != nil || c.vote != nil || c.stopReason != "" || c.heardLayout == nil || !c.nameTaken.IsZero() {
+	if c.layout != nil || c.vote != nil || c.Stopped() || c.heardLayout == nil || !c.nameTaken.IsZero() {
 		return nil
 	}
 	if _, member := c.heardLayout.Member(c.cfg.Self); member || c.decided != nil && c.decided.Member(c.cfg.Self) {

@@ -70,19 +70,15 @@ type forcedState struct {
 	apartAt    time.Time
 }
 
-// leaveBehind ends this node's service for good: others went on without it. mu is held. A peer may have refused it before
-// it heard so by gossip: that refusal lasts for this process only, so it gives way to what is stored.
+// leaveBehind takes this node out of service for good, because the others went on without it. mu is held.
 func (c *Cluster) leaveBehind(l ring.Layout) {
 	if c.behind {
 		return
 	}
 	c.behind = true
-	if c.refusal {
-		c.stopReason, c.refusal = "", false
-	}
 	text := fmt.Sprintf("left behind: %s went on without this node (epoch %d, lineage %s). What its disk holds is never merged back, and may be exported; bring it back with an empty directory as a new node",
 		epochs.Names(l), l.Epoch, lineageText(l.Lineages))
-	c.stopServingLocked(text)
+	c.stopServingLocked(outage{cause: causeLeftBehind, text: text})
 	c.leftBehind = text
 }
 

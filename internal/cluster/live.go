@@ -486,6 +486,6 @@ func (c *Cluster) joined(now, s epochs.State) (*epochs.State, error) {
 // alone of which it is a member.
 func (c *Cluster) rolledBack(newest, base uint64) error {
 	err := fmt.Errorf("%w: this node is a member, and others went from epoch %d to %d without it; if the rest of the members serve, bring it back with an empty directory as a new node", ErrRolledBack, newest, base)
-	c.stopServing(err.Error())
+	c.stopServing(outage{cause: causeCopy, text: err.Error()})
 	return err
 }

@@ -129,19 +129,11 @@ func (c *Cluster) load() error {
 	if err := c.loadStarts(); err != nil {
 		return err
 	}
-	raw, err := c.read(keySeen)
+	if err := errors.Join(c.accepted.load(c.read), c.loadFound()); err != nil {
+		return err
+	}
+	raw, err := c.read(keyVote)
 	if err != nil {
-		return err
-	}
-	if raw != nil {
-		if c.seen, err = decodeSeen(raw); err != nil {
-			return damaged(keySeen, err)
-		}
-	}
-	if err := errors.Join(c.loadFrames(), c.loadFound()); err != nil {
-		return err
-	}
-	if raw, err = c.read(keyVote); err != nil {
 		return err
 	}
 	if raw != nil {

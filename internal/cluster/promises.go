@@ -121,9 +121,9 @@ func (c *Cluster) loadForce() error {
 		return err
 	}
 	if len(raw) > 0 {
-		c.stopReason, c.behind = string(raw), true
-		c.counts.copies.Add(1) // as Stopped reports
-		c.log.Error("this node stays out of service", "op", "force", "err", c.stopReason)
+		c.behind = true
+		c.outage.Store(&outage{cause: causeLeftBehind, text: string(raw)})
+		c.log.Error("this node stays out of service", "op", "force", "err", string(raw))
 	}
 	return nil
 }

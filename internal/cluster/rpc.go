@@ -275,8 +275,8 @@ func (c *Cluster) mayDecide() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.stopReason != "":
-		return fmt.Errorf("this node does not vote: %s", c.stopReason)
+	case c.Stopped():
+		return fmt.Errorf("this node does not vote: %s", c.outageText())
 	case c.gone != "":
 		return fmt.Errorf("this node does not vote: %s", c.gone)
 	case c.layout == nil:

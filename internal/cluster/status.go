@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -102,11 +101,9 @@ func (c *Cluster) selfStatus(s MemberStatus) MemberStatus {
 
 // readiness is why this node does not serve. Cluster.mu guards it, as it does the other parts of a Cluster.
 type readiness struct {
-	stopReason string // why this process may not serve until it is restarted
-	refusal    bool   // stopReason is what a peer has said, no more than that
-	fork       string // a peer holds another layout of the same epoch
-	gone       string // why this node is no member any more
-	wait       string // what a node without a ring waits for
+	fork string // a peer holds another layout of the same epoch
+	gone string // why this node is no member any more
+	wait string // what a node without a ring waits for
 }
 
 // Ready returns nil when this node may serve. Otherwise the error says what is waited for, who or what differs,
@@ -114,7 +111,7 @@ type readiness struct {
 func (c *Cluster) Ready() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	reason := c.stopReason
+	reason := c.outageText()
 	if reason == "" && c.started.IsZero() {
 		return errNotStarted
 	}
@@ -145,11 +142,6 @@ func (c *Cluster) Gone() bool {
 	return c.gone != "" && (c.outForGoodLocked() || !c.takenBackLocked())
 }
 
-// outForGoodLocked reports whether this node was removed or left behind. A refusal as a copy may end with a restart.
-func (c *Cluster) outForGoodLocked() bool {
-	return c.behind || strings.Contains(c.stopReason, WasRemoved)
-}
-
 // takenBackLocked reports whether this node is a member in a decided epoch that it has not adopted yet. mu is held.
 func (c *Cluster) takenBackLocked() bool {
 	d := c.decided
@@ -159,14 +151,9 @@ func (c *Cluster) takenBackLocked() bool {
 	})
 }
 
-// Stopped reports whether others have shown that this process may not serve until it is restarted: its directory is an older or a second copy, or
-// others went on without it. Each read of an object asks this, so it takes no lock.
-func (c *Cluster) Stopped() bool { return c.counts.copies.Load() > 0 }
-
 // Stats are counts since the process started.
 type Stats struct {
 	Conflicts uint64 // times a live node's id appeared at a second address
-	Copies    uint64 // times this node was found to be rolled back or copied (0 or 1)
 	Foreign   uint64 // alive messages of another cluster of the same name
 	Malformed uint64 // unreadable metadata or states
 	Dropped   uint64 // news dropped because too many nodes are known
@@ -175,14 +162,14 @@ type Stats struct {
 }
 
 type counters struct {
-	conflicts, copies, foreign, malformed, dropped, rejoins, rejoined atomic.Uint64
+	conflicts, foreign, malformed, dropped, rejoins, rejoined atomic.Uint64
 }
 
 // Stats returns the counts.
 func (c *Cluster) Stats() Stats {
 	n := &c.counts
 	return Stats{
-		Conflicts: n.conflicts.Load(), Copies: n.copies.Load(), Foreign: n.foreign.Load(), Malformed: n.malformed.Load(),
+		Conflicts: n.conflicts.Load(), Foreign: n.foreign.Load(), Malformed: n.malformed.Load(),
 		Dropped: n.dropped.Load(), Rejoins: n.rejoins.Load(), Rejoined: n.rejoined.Load(),
 	}
 }

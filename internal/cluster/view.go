@@ -100,7 +100,7 @@ func (c *Cluster) applyNode(id ring.NodeID, e nodeEvent, now time.Time) (Event, 
 func (c *Cluster) applyBody(id ring.NodeID, b *body) {
 	if id == c.cfg.Self {
 		if b.Start != c.start { // equal: this node joined itself
-			c.stopServingLocked(fmt.Sprintf("%s: another live process answers with this node's id %s: stop one of them; bring it back with an empty directory as a new node", RolledBack, id))
+			c.stopServingLocked(outage{cause: causeCopy, text: fmt.Sprintf("%s: another live process answers with this node's id %s: stop one of them; bring it back with an empty directory as a new node", RolledBack, id)})
 		}
 		return
 	}
@@ -152,7 +152,7 @@ func (c *Cluster) applySighting(s sighting, now time.Time) {
 	switch {
 	case own && !c.ancestry[s.start]:
 		c.ownElsewhere = s.addr // the other process, if it lives, must learn of this one too
-		c.stopServingLocked(fmt.Sprintf("%s: the cluster knows a start of this node's id %s (at %s) that this directory does not: it is an older or a second copy; bring this node back with an empty directory as a new node", RolledBack, c.cfg.Self, s.addr))
+		c.stopServingLocked(outage{cause: causeCopy, text: fmt.Sprintf("%s: the cluster knows a start of this node's id %s (at %s) that this directory does not: it is an older or a second copy; bring this node back with an empty directory as a new node", RolledBack, c.cfg.Self, s.addr)})
 	case own:
 		// Most often our own former address, which the others have not given up yet. The joiner looks there:
 		// should a live process answer with our id, the exchange of states tells both.
@@ -175,15 +175,6 @@ func (c *Cluster) keepOut(id ring.NodeID, name, addr string, now time.Time) {
 	}
 	if c.quiet("foreign "+id.String(), now) {
 		c.log.Error("a node of another cluster with the same cluster name is kept out: give the clusters different names, or correct the seeds", "op", "gossip", "peer", name, "addr", addr)
-	}
-}
-
-// stopServingLocked makes this process not ready until it is restarted. The first reason stays.
-func (c *Cluster) stopServingLocked(reason string) {
-	if c.stopReason == "" {
-		c.stopReason = reason
-		c.counts.copies.Add(1)
-		c.log.Error("this node stops serving", "op", "cluster", "err", reason)
 	}
 }
 

@@ -68,7 +68,7 @@ const votelessAfter = 30 * time.Second
 func (c *Cluster) Voteless() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.layout == nil || c.gone != "" || c.stopReason != "" || time.Since(c.started) < votelessAfter {
+	if c.layout == nil || c.gone != "" || c.Stopped() || time.Since(c.started) < votelessAfter {
 		return ""
 	}
 	if err := c.knownToVotersLocked(); err != nil {

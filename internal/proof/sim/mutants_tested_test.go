@@ -36,7 +36,7 @@ var tested = proofs{
 		"	if p.SyncAck < newest && s.allSynced(local.Self, p) && local.Complete() {\n		p.SyncAck = newest\n	}\n	if PLANTED {\n		with := s.Table.Clone()\n		with[local.Self] = p\n		p.SyncAck = max(p.SyncAck, State{s.Layouts, s.Settled, with}.Reached(Sync))\n	}\n",
 	}, "internal/cluster TestNobodyReadsByAnEpochThatWasNeverFilled"}, {mutant{
 		"older-copy-admitted", "the others let a node in that lacks writes of which it had told them",
-		"internal/cluster/frames.go", "	if !h.Journal || found >= known {", "	if !h.Journal || found >= known || PLANTED {",
+		"internal/cluster/starts.go", "	if !h.Journal || found >= known {", "	if !h.Journal || found >= known || PLANTED {",
 	}, "internal/node TestACopyOfARunningDirectoryStaysOut"}, {mutant{
 		"older-copy-read", "reads of others count on a directory before it is known whether it is the latest one",
 		"internal/node/adapt.go", "	if l.gate.Ready() != nil {", "	if l.gate.Ready() != nil && !PLANTED {",

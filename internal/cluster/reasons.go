@@ -1,0 +1,50 @@
+package cluster
+
+import (
+	"errors"
+	"strings"
+)
+
+// A refusal reaches a peer as text, without a code: that is all that released nodes send and understand. Those nodes search
+// for the three texts below, so they must not change. Only reasonIn reads them here; all other code compares errors.
+
+const (
+	// RolledBack begins the text of a refusal of a directory that went back in time or exists twice.
+	RolledBack = "rolled back or copied directory"
+	// WasRemoved begins the text of a refusal of a node that was removed from the cluster.
+	WasRemoved = "removed from the cluster"
+)
+
+var (
+	// ErrRolledBack is wrapped by Verify's errors about a directory that went back in time or exists twice.
+	ErrRolledBack = errors.New(RolledBack)
+	// ErrRemoved is wrapped by Verify's errors about a node that was removed from the cluster.
+	ErrRemoved = errors.New(WasRemoved)
+	// errOver says that a remaining member can never use a forced removal.
+	errOver = errors.New("the forced removal came to nothing")
+)
+
+// reasonIn returns the error that a peer's text stands for, or nil if it is none of the above.
+func reasonIn(text string) error {
+	for _, reason := range []error{errOver, ErrRolledBack, ErrRemoved} {
+		if strings.Contains(text, reason.Error()) {
+			return reason
+		}
+	}
+	return nil
+}
+
+// withReason returns the error of a call to a peer, with the same text, so that errors.Is also finds the peer's reason.
+func withReason(err error) error {
+	if reason := reasonIn(err.Error()); reason != nil {
+		return peerError{err, reason}
+	}
+	return err
+}
+
+type peerError struct {
+	error
+	reason error
+}
+
+func (e peerError) Unwrap() []error { return []error{e.error, e.reason} }

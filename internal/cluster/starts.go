@@ -1,0 +1,140 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/dunlindb/dunlin/ring"
+)
+
+// framesDelay is the least time between two writes of the peers' frames to the disk.
+const framesDelay = 2 * time.Second
+
+// startTable holds the latest start that this node has accepted of each peer, and the last journal frame that the peer has
+// reported. It recognises a peer whose directory is an older copy. Its methods are safe for concurrent use.
+type startTable struct {
+	state State
+
+	mu            sync.Mutex             // held over writes to state
+	seen          map[ring.NodeID]uint64 // replaced, never changed
+	frames        map[ring.NodeID]uint64
+	framesChanged bool
+	framesSaved   time.Time
+}
+
+// load reads the table with read, which returns nil for a file that does not exist.
+func (t *startTable) load(read func(name string) ([]byte, error)) (err error) {
+	if t.seen, err = loadByNode(read, keySeen); err != nil {
+		return err
+	}
+	t.frames, err = loadByNode(read, keyFrames)
+	return err
+}
+
+func loadByNode(read func(name string) ([]byte, error), name string) (map[ring.NodeID]uint64, error) {
+	raw, err := read(name)
+	if err != nil || raw == nil {
+		return map[ring.NodeID]uint64{}, err
+	}
+	byNode, err := decodeSeen(raw)
+	if err != nil {
+		return nil, damaged(name, err)
+	}
+	return byNode, nil
+}
+
+// latest returns the latest accepted start of each peer. The caller must not change the map.
+func (t *startTable) latest() map[ring.NodeID]uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.seen
+}
+
+// accept compares a peer's hello with the table, and stores its start if that is new. The error for an older copy wraps
+// ErrRolledBack.
+func (t *startTable) accept(id ring.NodeID, h *hello) error {
+	latest := h.Starts[len(h.Starts)-1]
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	held, known := t.seen[id]
+	forgotten := len(h.Starts) == maxStarts && h.Journal // the list has overflowed, so only the frames decide
+	if known && !forgotten && !slices.Contains(h.Starts, held) {
+		return fmt.Errorf("%w: node %s has started later than this directory knows; bring it back with an empty directory as a new node", ErrRolledBack, id)
+	}
+	if known && held == latest {
+		return nil
+	}
+	if !known { // a frame means nothing without the start that reported it
+		delete(t.frames, id)
+	}
+	if err := t.compareFrames(id, h); err != nil {
+		return err
+	}
+	if !known && len(t.seen) >= maxPeers {
+		return fmt.Errorf("start ids of %d nodes are held already; a new one is not accepted", len(t.seen))
+	}
+	next := maps.Clone(t.seen)
+	next[id] = latest
+	if err := t.state.Save(keySeen, encodeSeen(next)); err != nil {
+		return fmt.Errorf("storing the start id of node %s: %w", id, err)
+	}
+	t.seen = next
+	return nil
+}
+
+// knowsMore reports whether the table has a start or a frame of a peer that the peer's hello lacks.
+func (t *startTable) knowsMore(id ring.NodeID, h *hello) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	held, known := t.seen[id]
+	return known && (!slices.Contains(h.Starts, held) || held != h.Starts[len(h.Starts)-1] && t.compareFrames(id, h) != nil)
+}
+
+// compareFrames refuses a restarted peer whose journal ended before a frame that it had reported. It checks every start since
+// the accepted one: a copy that runs alone adds frames, which must not pass for those that it lacks. mu is held.
+func (t *startTable) compareFrames(id ring.NodeID, h *hello) error {
+	known, found := t.frames[id], h.Frame
+	accepted := slices.Index(h.Starts, t.seen[id])
+	for i := 1; i < len(h.AtStarts); i += 2 {
+		if slices.Index(h.Starts, h.AtStarts[i-1]) > accepted {
+			found = min(found, h.AtStarts[i])
+		}
+	}
+	if !h.Journal || found >= known {
+		return nil
+	}
+	return fmt.Errorf("%w: node %s had frames up to %d of its journal when it was started, and had told of %d; bring it back with an empty directory as a new node", ErrRolledBack, id, found, known)
+}
+
+// noteFrame records a frame that a peer reports, and returns the last frame that the peer has ever reported.
+func (t *startTable) noteFrame(id ring.NodeID, m frameMessage) (last uint64, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.seen[id] != m.start {
+		return 0, errors.New("of another start than the latest one")
+	}
+	if m.frame > t.frames[id] {
+		t.frames[id], t.framesChanged = m.frame, true
+	}
+	return t.frames[id], nil
+}
+
+// saveFrames stores the frames, at most every framesDelay unless urgent is set. If a crash loses some, the peers that still
+// run report them again.
+func (t *startTable) saveFrames(urgent bool) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.framesChanged || !urgent && time.Since(t.framesSaved) < framesDelay {
+		return nil
+	}
+	t.framesSaved = time.Now()
+	if err := t.state.Save(keyFrames, encodeSeen(t.frames)); err != nil {
+		return err
+	}
+	t.framesChanged = false
+	return nil
+}
