@@ -177,7 +177,7 @@ func TestAListingInASessionDoesWithoutAReplicaThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Options{})
 		text := w.want(204, "PUT", "/kv/b/k?w=1", "v", headerSession, "new").Header().Get(headerSession)
-		w.handler.api.deps.KV = kv.New(hangingKV{w.kv}, w.kv.now)
+		w.handler.api.deps.KV = kv.New(hangingKV{w.kv}, kv.Options{Now: w.kv.now})
 		for _, query := range []string{"", "?timeout=1s"} {
 			if h := w.want(200, "GET", "/kv/b"+query, "", headerSession, text).Header(); h.Get(headerDegraded) == "" {
 				t.Errorf("%s: no word of doubt: %v", query, h)

@@ -291,7 +291,7 @@ func newWorld(t testing.TB, opt Options) *world {
 		t.Fatal(err)
 	}
 	w.handler, err = New(Deps{
-		KV: kv.New(w.kv, w.kv.now), Buckets: w.buckets, Access: w.access, Cluster: w.cluster, Self: selfID, Name: "n1", Version: "1.2.3",
+		KV: kv.New(w.kv, kv.Options{Now: w.kv.now}), Buckets: w.buckets, Access: w.access, Cluster: w.cluster, Self: selfID, Name: "n1", Version: "1.2.3",
 		Explain:    fakeExplainer{},
 		Healing:    fakeHealing{},
 		Measured:   func() staleness.Report { return w.measured },

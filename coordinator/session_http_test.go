@@ -57,7 +57,7 @@ func newProgram(t *testing.T, properties string) *program {
 			t.Fatal(err)
 		}
 		h, err := api.New(api.Deps{
-			KV: kv.New(p.Node(i), nil), Buckets: b, Access: users, Cluster: a, Peers: a, Self: p.ID(i), Registry: prometheus.NewRegistry(),
+			KV: kv.New(p.Node(i), kv.Options{}), Buckets: b, Access: users, Cluster: a, Peers: a, Self: p.ID(i), Registry: prometheus.NewRegistry(),
 			Explain: struct{ api.Explainer }{}, Healing: struct{ api.Healing }{}, Membership: struct{ api.Membership }{}, Log: slog.New(slog.DiscardHandler),
 		}, api.Options{})
 		if err != nil {

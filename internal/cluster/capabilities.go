@@ -20,10 +20,14 @@ const (
 	CapReadWhere
 	// CapHoldRemovals: the program uses a forced removal when all others who are left have stored it.
 	CapHoldRemovals
+	// CapTypes: the program knows the bucket property type, and counters, sets and documents.
+	CapTypes
+	// CapPackedContexts: the program reads the packed form of a context.
+	CapPackedContexts
 )
 
 // AllCapabilities are those of this program.
-const AllCapabilities = CapRetries | CapBucketSessions | CapReadWhere | CapHoldRemovals
+const AllCapabilities = CapRetries | CapBucketSessions | CapReadWhere | CapHoldRemovals | CapTypes | CapPackedContexts
 
 // commonCapabilities is what all members of a snapshot can do.
 type commonCapabilities struct {

@@ -40,14 +40,25 @@ type Service struct {
 	siblings, lastWriter kind
 }
 
-// New returns a Service that uses c. now is the clock by which values expire; nil is time.Now.
-func New(c Coordinator, now func() time.Time) *Service {
-	if now == nil {
-		now = time.Now
+// Options are what a Service needs of its node. The zero value suits a single node.
+type Options struct {
+	// Now is the clock by which values expire; nil is time.Now.
+	Now func() time.Time
+	// OlderNodes reports whether some member may be unable to read a packed context; nil: none is.
+	OlderNodes func() bool
+}
+
+// New returns a Service that uses c.
+func New(c Coordinator, o Options) *Service {
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	if o.OlderNodes == nil {
+		o.OlderNodes = func() bool { return false }
 	}
 	return &Service{
-		siblings:   &plain{coordinator: c, now: now},
-		lastWriter: &lastWriter{plain{coordinator: c, now: now, lastWriteWins: true}},
+		siblings:   &plain{coordinator: c, now: o.Now, olderNodes: o.OlderNodes},
+		lastWriter: &lastWriter{plain{coordinator: c, now: o.Now, olderNodes: o.OlderNodes, lastWriteWins: true}},
 	}
 }
 

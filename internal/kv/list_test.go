@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/session"
@@ -26,7 +25,7 @@ func TestAListingPanicsInItsCaller(t *testing.T) {
 			t.Errorf("recovered %q", v)
 		}
 	}()
-	_, _ = New(panicking{oneCopy{w}}, time.Now).List(t.Context(), Listing{Target: w.target, Limit: 1, Values: true})
+	_, _ = New(panicking{oneCopy{w}}, Options{}).List(t.Context(), Listing{Target: w.target, Limit: 1, Values: true})
 }
 
 // A bucket's n is raised to 5, and one of the five has acknowledged the session's write. The listing begins while reads go by the old n, and

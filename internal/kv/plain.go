@@ -14,6 +14,7 @@ import (
 type plain struct {
 	coordinator   Coordinator
 	now           func() time.Time
+	olderNodes    func() bool
 	lastWriteWins bool // set by the kind lastWriter; the floors below take the policy in this form
 }
 
@@ -21,6 +22,14 @@ type plain struct {
 func (p *plain) view(o vclock.Object) View {
 	a := o.Answer(p.now().UnixMilli(), p.lastWriteWins)
 	return View{Answer: a, Version: versionOf(a)}
+}
+
+// token renders a context of the key's object o. The text is short enough for the header limits of proxies.
+func (p *plain) token(t Target, c vclock.Context, o vclock.Object) string {
+	if c = c.Short(o); p.olderNodes() {
+		return c.Token(t.Scope())
+	}
+	return c.PackedToken(t.Scope())
 }
 
 func (p *plain) keys(ctx context.Context, req coordinator.ListRequest) (coordinator.ListPage, error) {
@@ -38,7 +47,9 @@ func (p *plain) read(ctx context.Context, r Read) (Result, error) {
 		return Result{}, err
 	}
 	res := Result{View: p.view(got.Object), Acks: got.Acks, N: got.N, Degraded: got.Degraded}
-	res.Token = r.tokenOf(res.View)
+	if !res.Context.IsZero() { // the key was written once
+		res.Token = p.token(r.Target, res.Context, got.Object)
+	}
 	if r.Session != nil {
 		res.Seen = session.Answer{
 			Key: session.KeyOf(r.Scope()), Object: got.Object, Late: got.Late, Read: true, Degraded: got.Degraded, LastWriteWins: p.lastWriteWins,
@@ -64,11 +75,11 @@ func (p *plain) write(ctx context.Context, w Write) (Result, error) {
 	}
 	res := p.written(&w, put)
 	if w.ReturnBody && !w.Delete {
-		res.Token = w.tokenOf(res.View)
+		res.Token = p.token(w.Target, res.Context, put.Object)
 		return res, nil
 	}
 	next, all := seenBy(res.Answer, w.Context, w.id, exact)
-	res.Token = next.Token(w.Scope())
+	res.Token = p.token(w.Target, next, put.Object)
 	if !all {
 		res.Version = "" // it would name the unseen values, too
 	}

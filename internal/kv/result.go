@@ -48,11 +48,3 @@ func versionOf(a vclock.Answer) string {
 	sum := sha256.Sum256(b)
 	return string(hex.AppendEncode(make([]byte, 0, 24), sum[:12]))
 }
-
-// tokenOf returns the token that covers all of a view, or "" if the key was never written.
-func (t Target) tokenOf(v View) string {
-	if v.Context.IsZero() {
-		return ""
-	}
-	return v.Context.Token(t.Scope())
-}

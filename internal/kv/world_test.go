@@ -35,9 +35,11 @@ func newWorld(t *testing.T) *world {
 		t.Fatal(err)
 	}
 	w := &world{t: t, target: Target{Bucket: "b", Key: "k", Ring: r}, clock: time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC), hooks: map[int]func(){}}
-	w.Service = New(oneCopy{w}, func() time.Time { return w.clock })
+	w.Service = New(oneCopy{w}, Options{Now: w.now})
 	return w
 }
+
+func (w *world) now() time.Time { return w.clock }
 
 // oneCopy is the coordinator of a world.
 type oneCopy struct{ *world }

@@ -535,7 +535,7 @@ func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), n.gat
 
 func (n *Node) newHandler() (*api.Handler, error) {
 	return api.New(api.Deps{
-		KV:      kv.New(n.coordinator, n.deps.Now),
+		KV:      kv.New(n.coordinator, kv.Options{Now: n.deps.Now, OlderNodes: func() bool { return !n.cluster.Able(cluster.CapPackedContexts) }}),
 		Buckets: n.buckets, Access: n.access, Cluster: n.view(), Explain: n.coordinator, Healing: healing{n}, Membership: membership{n},
 		Measured: n.coordinator.Measured,
 		Peers:    n.transport, Self: n.self(), Name: n.cfg.Name, Version: Version(), Registry: n.registry, Log: n.log, Now: n.deps.Now,
