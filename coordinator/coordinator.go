@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -13,16 +14,17 @@ import (
 
 // Coordinator serves clients' reads and writes, and other nodes' replica requests. Safe for concurrent use.
 type Coordinator struct {
-	deps    Deps
-	opt     Options
-	log     *slog.Logger
-	now     func() time.Time
-	metrics *metrics
-	repairs *repairQueue
-	peers   *peer.Client
-	fence   peer.Fence
-	load    load
-	samples samples
+	deps     Deps
+	opt      Options
+	log      *slog.Logger
+	now      func() time.Time
+	metrics  *metrics
+	repairs  *repairQueue
+	peers    *peer.Client
+	fence    peer.Fence
+	load     load
+	receipts crdt.Memory // of the typed writes that this node has applied
+	samples  samples
 
 	closing context.Context // ends background work
 	stop    context.CancelFunc

@@ -52,6 +52,8 @@ type Local interface {
 	// back if it has not been applied, and reports whether it could: done is then not called. It may be called at any time.
 	// Where no other node can have a copy, the write replaces one that is damaged.
 	MintAsync(ctx context.Context, k replica.Key, w vclock.Write, applied func(Applied), done func(Applied, error)) (abandon func() bool)
+	// UpdateAsync is MintAsync for a write that depends on what the key holds. Its errors include those of replica.Update.Run.
+	UpdateAsync(ctx context.Context, k replica.Key, u replica.Update, applied func(Applied), done func(Applied, error)) (abandon func() bool)
 	// Merge merges a peer's object and returns when the result is committed.
 	Merge(ctx context.Context, k replica.Key, o vclock.Object, how replica.MergeOptions) (fsynced bool, err error)
 	// MergeAsync is Merge for who does not wait. done is called once, perhaps before MergeAsync returns, and must not
@@ -70,6 +72,8 @@ type Hints interface {
 	// Mint applies a client's write to the hint for the target, with an actor of the hint's own, and returns when it is committed.
 	// It calls applied as soon as the write is applied in memory; applied must not block.
 	Mint(ctx context.Context, target ring.NodeID, k replica.Key, w vclock.Write, applied func(Applied)) (Applied, error)
+	// Update is Mint for a write that depends on what the key holds.
+	Update(ctx context.Context, target ring.NodeID, k replica.Key, u replica.Update, applied func(Applied)) (Applied, error)
 	// Get merges the hints that this node holds of a key, for whatever target.
 	Get(k replica.Key) (c replica.Copy, found bool, err error)
 }

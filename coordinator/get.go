@@ -154,7 +154,9 @@ func (c *Coordinator) read(ctx context.Context, e *ring.Epochs, req GetRequest) 
 		return GetResult{}, err
 	}
 	merged, round := s.core.merged()
-	s.repair(merged, round)
+	if !req.noRepair {
+		s.repair(merged, round)
+	}
 	if s.trace != nil {
 		s.trace.add("result", c.deps.Self, fmt.Sprintf("%d of %d heard", s.core.heard(), len(candidates)))
 	}

@@ -28,7 +28,7 @@ func TestPutMessageRoundTrip(t *testing.T) {
 	if err != nil || got.epoch != 5 || got.budget != 1234 {
 		t.Fatalf("%+v, %v", got, err)
 	}
-	if diff := cmp.Diff(req, got.req); diff != "" {
+	if diff := cmp.Diff(req, got.req, cmp.AllowUnexported(PutRequest{})); diff != "" {
 		t.Fatal(diff)
 	}
 }

@@ -55,7 +55,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	for _, op := range []string{opPut, opGet, opList} {
 		m.requests[op] = [2]prometheus.Counter{requests.WithLabelValues(op, "ok"), requests.WithLabelValues(op, "failed")}
 	}
-	for _, endpoint := range []string{EndpointPut, EndpointMerge, EndpointRead, EndpointList, EndpointListGaps, EndpointHint, EndpointPing, EndpointExplain, EndpointAnswered} {
+	for _, endpoint := range []string{EndpointPut, EndpointChange, EndpointMerge, EndpointRead, EndpointList, EndpointListGaps, EndpointHint, EndpointPing, EndpointExplain, EndpointAnswered} {
 		m.replicas[endpoint] = replicas.WithLabelValues(endpoint)
 	}
 	if r != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/ring"
@@ -16,6 +17,7 @@ import (
 // between nodes: append only.
 var mintErrors = []error{
 	vclock.ErrSiblings, vclock.ErrBytes, vclock.ErrClock, vclock.ErrStampAhead, vclock.ErrIDReused,
+	crdt.ErrWrongType, crdt.ErrOverflow, crdt.ErrTooLarge,
 }
 
 // Put writes or deletes one key and returns when W replicas hold it. A primary of the key mints the write; another
@@ -156,7 +158,8 @@ func (c *Coordinator) forward(ctx context.Context, e *ring.Epochs, to ring.NodeI
 	c.metrics.forwards.Inc()
 	at := req.Trace.now()
 	req.Trace.add("forward", to, "")
-	b, err := c.peers.CallWhileAlive(ctx, to, EndpointPut, m.encode(c.scope(e, req.Bucket, req.Key)))
+	endpoint, body := m.forwarding(c.scope(e, req.Bucket, req.Key))
+	b, err := c.peers.CallWhileAlive(ctx, to, endpoint, body)
 	if err != nil {
 		f := classify(err)
 		req.Trace.add("answer", to, f.word+": "+f.detail)
@@ -202,6 +205,9 @@ func (c *Coordinator) coordinate(ctx context.Context, k replica.Key, req PutRequ
 		return PutResult{}, &attemptError{failure{word: wordFailed, detail: "this node leaves the cluster, and takes no hints any more", certain: true}}
 	case !primary && s.hintTarget() == (ring.NodeID{}):
 		return PutResult{}, &attemptError{failure{word: wordFailed, detail: "a primary of the key has just come back", certain: true}}
+	}
+	if req.typed != nil {
+		return s.change(ctx)
 	}
 	if req.Write.ID.Client || req.Write.Deleted && !req.HasContext {
 		res, done, err := s.lookFirst(ctx)

@@ -14,9 +14,10 @@ import (
 
 // putShell carries one write that this node coordinates: it mints, sends, and feeds the core what comes back.
 type putShell struct {
-	c   *Coordinator
-	key replica.Key
-	req PutRequest
+	c      *Coordinator
+	key    replica.Key
+	req    PutRequest
+	update *replica.Update // of a typed write: what is applied in place of req.Write
 	// op is what the present round goes by, held by the shell; what follows is that round's. A write has one round, and
 	// another when it was refused because of its epoch: the object is then sent to everybody again, since it must not
 	// count where it may have been dropped since.
@@ -200,12 +201,7 @@ func (s *putShell) mint(ctx context.Context) (PutResult, error) {
 		op.release()
 	}
 	op.hold()
-	abandon := func() bool { return false } // a hint's mint heeds the context
-	if at.target == (ring.NodeID{}) {
-		abandon = s.c.deps.Local.MintAsync(ctx, s.key, s.req.Write, note, done)
-	} else {
-		s.c.work.Go(func() { done(s.c.deps.Hints.Mint(ctx, at.target, s.key, s.req.Write, note)) })
-	}
+	abandon := s.startMint(ctx, at.target, note, done)
 	var o outcome
 	select {
 	case o = <-first:
@@ -226,6 +222,21 @@ func (s *putShell) mint(ctx context.Context) (PutResult, error) {
 	res, err := s.await(ctx)
 	res.Repeated = err == nil && o.applied.Existing
 	return res, err
+}
+
+// startMint hands the write to the local copy or, with a target, to its hint. The callbacks and abandon are those of Local.MintAsync.
+func (s *putShell) startMint(ctx context.Context, target ring.NodeID, applied func(Applied), done func(Applied, error)) (abandon func() bool) {
+	switch local, u := target == (ring.NodeID{}), s.update; {
+	case local && u != nil:
+		return s.c.deps.Local.UpdateAsync(ctx, s.key, *u, applied, done)
+	case local:
+		return s.c.deps.Local.MintAsync(ctx, s.key, s.req.Write, applied, done)
+	case u != nil:
+		s.c.work.Go(func() { done(s.c.deps.Hints.Update(ctx, target, s.key, *u, applied)) })
+	default:
+		s.c.work.Go(func() { done(s.c.deps.Hints.Mint(ctx, target, s.key, s.req.Write, applied)) })
+	}
+	return func() bool { return false } // a hint's mint heeds the context
 }
 
 func (s *putShell) traceMint(target ring.NodeID, a Applied) {

@@ -46,6 +46,8 @@ type PutRequest struct {
 	// ReturnBody asks for the values in the result, not only for what a context needs.
 	ReturnBody bool
 	Trace      *Trace // nil: not recorded
+
+	typed *typedWrite // set by Change; Write then has only ID, Expiry and Deleted
 }
 
 // PutResult is a write that W replicas hold.
@@ -76,6 +78,8 @@ type GetRequest struct {
 	Hears session.Hears
 	// Anyway: what was heard is returned as degraded even if it may lack what the session has seen. It is not for a client to see.
 	Anyway bool
+
+	noRepair bool // a write follows that sends all that was read to every replica
 }
 
 // GetResult is the merge of what at least R replicas hold; its Object is zero when the key was never written. The

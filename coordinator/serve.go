@@ -17,7 +17,7 @@ const EndpointPing = "kv.ping"
 // Handlers are what this node serves to other nodes' coordinators, by endpoint.
 func (c *Coordinator) Handlers() map[string]peer.Handler {
 	return map[string]peer.Handler{
-		EndpointPut: c.counted(c.servePut), EndpointMerge: c.serveMerge, EndpointRead: c.counted(c.serveRead),
+		EndpointPut: c.counted(c.servePut), EndpointChange: c.counted(c.serveChange), EndpointMerge: c.serveMerge, EndpointRead: c.counted(c.serveRead),
 		EndpointList: c.counted(c.serveList), EndpointListGaps: c.counted(c.serveListGaps), EndpointHint: c.counted(c.serveHint), EndpointPing: servePing, EndpointExplain: c.serveExplain, EndpointAnswered: c.serveAnswered,
 	}
 }
@@ -82,11 +82,23 @@ func (c *Coordinator) serveHints(ctx context.Context, from ring.NodeID, m readMe
 }
 
 func (c *Coordinator) servePut(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	return c.serveForwarded(ctx, from, body, decodePut)
+}
+
+func (c *Coordinator) serveChange(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	return c.serveForwarded(ctx, from, body, decodeChange)
+}
+
+// putDecoder reads the message of a forwarded write.
+type putDecoder func(b []byte, scope func(bucket, key string) vclock.Scope) (putMessage, error)
+
+// serveForwarded coordinates a write that another node has forwarded.
+func (c *Coordinator) serveForwarded(ctx context.Context, from ring.NodeID, body []byte, decode putDecoder) ([]byte, error) {
 	e := c.deps.View.Epochs()
 	if e == nil {
 		return nil, peer.ErrNoLayout
 	}
-	m, err := decodePut(body, func(bucket, key string) vclock.Scope { return c.scope(e, bucket, key) })
+	m, err := decode(body, func(bucket, key string) vclock.Scope { return c.scope(e, bucket, key) })
 	if err != nil {
 		return nil, badRequest(err)
 	}

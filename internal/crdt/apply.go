@@ -48,7 +48,7 @@ func apply(m vclock.Minter, cur vclock.Record, w Write, receipts retention) (vcl
 			return vclock.Minted{Record: cur, Existing: true}, nil
 		}
 	}
-	if c.op == opUpdate {
+	if !c.Replaces() {
 		if err := checkType(cur.Object, joined, c.typ, m.Now); err != nil {
 			return vclock.Minted{}, err
 		}
@@ -134,7 +134,7 @@ func (s *state) foldPruned(vector vclock.VersionVector) {
 
 // change applies c as the write with the given dot and stamp.
 func (s *state) change(c Change, dot vclock.Dot, stamp vclock.Stamp) {
-	if c.op != opUpdate {
+	if c.Replaces() {
 		for i := range s.rows {
 			r := &s.rows[i]
 			r.cutTo, r.cutSum = r.to, r.sum

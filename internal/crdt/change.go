@@ -51,9 +51,12 @@ func (c Change) Type() Type { return c.typ }
 // Deletes reports whether the change deletes the key.
 func (c Change) Deletes() bool { return c.op == opDelete }
 
-// Removes reports whether the change is meant to remove something: a delete, a whole value, or a removal of elements or fields.
+// Replaces reports whether the change is a delete or a whole value.
+func (c Change) Replaces() bool { return c.op != opUpdate }
+
+// Removes reports whether the change is meant to remove something: it replaces the value, or drops elements or fields.
 func (c Change) Removes() bool {
-	return c.op != opUpdate || slices.ContainsFunc(c.edits, func(e edit) bool { return e.drop })
+	return c.Replaces() || slices.ContainsFunc(c.edits, func(e edit) bool { return e.drop })
 }
 
 // Delete returns the change that deletes a key of a valid type.

@@ -94,9 +94,9 @@ func (l local) MintAsync(
 	}
 	return l.store.MintAsync(ctx, k, w, func(m vclock.Minted, _ uint64) {
 		// The writer loop calls this, and rounds are entered with the loops at rest: it is the round of the mint.
-		applied(coordinator.Applied{Object: m.Record.Object, Dot: m.Dot, Existing: m.Existing, Round: l.store.Round(k.Partition)})
+		applied(appliedOf(m, storage.Ack{Round: l.store.Round(k.Partition)}))
 	}, func(m vclock.Minted, ack storage.Ack, err error) {
-		done(coordinator.Applied{Object: m.Record.Object, Dot: m.Dot, Existing: m.Existing, Fsynced: ack.Fsynced, Round: ack.Round}, storeError(err))
+		done(appliedOf(m, ack), storeError(err))
 	})
 }
 

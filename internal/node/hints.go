@@ -39,10 +39,9 @@ func (h hints) Mint(
 		return coordinator.Applied{}, err
 	}
 	m, ack, err := h.store.MintHint(ctx, target, k, w, func(m vclock.Minted, round uint64) {
-		applied(coordinator.Applied{Object: m.Record.Object, Dot: m.Dot, Existing: m.Existing, Round: round})
+		applied(appliedOf(m, storage.Ack{Round: round}))
 	})
-	a := coordinator.Applied{Object: m.Record.Object, Dot: m.Dot, Existing: m.Existing, Fsynced: ack.Fsynced, Round: ack.Round}
-	return a, h.dropped(ctx, target, k, err)
+	return appliedOf(m, ack), h.dropped(ctx, target, k, err)
 }
 
 func (h hints) dropped(ctx context.Context, target ring.NodeID, k replica.Key, err error) error {

@@ -152,7 +152,7 @@ func (b *batch) take(o *op) {
 		return
 	}
 	round := b.sh.s.rounds.get(o.k.Partition) // does not change within a batch
-	if o.write == nil && !o.remove && !o.move && o.opt.Round < round {
+	if o.write == nil && o.update == nil && !o.remove && !o.move && o.opt.Round < round {
 		b.sh.s.metrics.stale.Inc()
 		o.err = stale(o.k.Partition, o.opt.Round, round)
 		return
@@ -166,6 +166,8 @@ func (b *batch) take(o *op) {
 		b.remove(o, e)
 	case o.write != nil:
 		b.mint(o, e)
+	case o.update != nil:
+		b.update(o, e, round)
 	default:
 		b.merge(o, e)
 	}
@@ -198,6 +200,9 @@ func (b *batch) entry(o *op) *entry {
 	}
 	if o.hint {
 		e.openHint(o.target, l)
+		if !l.found { // the hint was dropped, and its actor has ended with it
+			delete(b.sh.minted, string(o.key))
+		}
 		e.rec.Own = b.sh.minted[string(o.key)]
 	}
 	l.record, l.value, l.payload = vclock.Record{}, nil, nil
@@ -224,17 +229,9 @@ func (b *batch) load(o *op) (loaded, error) {
 }
 
 func (b *batch) mint(o *op, e *entry) {
-	m := b.sh.s.metrics
-	e.giveUpCorruptHint()
-	// Nobody can heal it, and a key that cannot be written would stay damaged for ever.
-	anew := (errors.Is(e.err, ErrCorrupt) || e.incomplete) && b.sh.s.opt.Alone(b.sh.s.outside(e.k))
-	switch {
-	case anew:
-	case e.err != nil:
-		o.err = e.err
-		return
-	case e.incomplete:
-		o.err = ErrIncomplete
+	anew, err := b.writable(e, true)
+	if err != nil {
+		o.err = err
 		return
 	}
 	o.minted, o.err = b.sh.minter().Mint(e.rec, *o.write)
@@ -243,13 +240,18 @@ func (b *batch) mint(o *op, e *entry) {
 		b.mint(o, e)
 		return
 	}
-	if o.err == nil && weigh(o.minted.Record.Object) > record.MaxObject {
-		o.err = ErrTooLarge
+	if o.err == nil {
+		b.storeMinted(o, e, !o.minted.Existing, anew)
 	}
-	if o.err != nil {
+}
+
+// storeMinted answers a client's write, and makes its record the entry's if that has changed. anew is as writable returns it.
+func (b *batch) storeMinted(o *op, e *entry, changed, anew bool) {
+	if weigh(o.minted.Record.Object) > record.MaxObject {
+		o.err = ErrTooLarge
 		return
 	}
-	if !o.minted.Existing {
+	if changed {
 		if o.err = b.replace(o, e, o.minted.Record); o.err != nil {
 			return
 		}
@@ -260,8 +262,8 @@ func (b *batch) mint(o *op, e *entry) {
 			b.sh.remember(o.key, e.rec.Own)
 		}
 	}
-	m.mints.Inc()
-	o.ack = Ack{Changed: !o.minted.Existing, Object: e.rec.Object, Digest: e.digest}
+	b.sh.s.metrics.mints.Inc()
+	o.ack = Ack{Changed: changed, Object: e.rec.Object, Digest: e.digest}
 }
 
 func (b *batch) merge(o *op, e *entry) {

@@ -30,8 +30,8 @@ func (s *Store) PutHint(ctx context.Context, target ring.NodeID, k replica.Key, 
 	return p.ack, nil
 }
 
-// MintHint is Mint against the hint for a target instead of the record. Up to where the hint's actor has counted is kept in memory, as
-// the hint is deleted once it is delivered. Errors are as with Mint, and ErrHintsFull: nothing was stored.
+// MintHint is Mint against the hint for a target instead of the record. Up to where the hint's actor has counted is kept in memory,
+// until the hint is deleted. Errors are as with Mint, and ErrHintsFull: nothing was stored.
 func (s *Store) MintHint(
 	ctx context.Context, target ring.NodeID, k replica.Key, w vclock.Write, applied func(m vclock.Minted, round uint64),
 ) (vclock.Minted, Ack, error) {

@@ -49,6 +49,7 @@ func (b *batch) changeHint(e *entry, r *vclock.Record) error {
 	}
 	if r.IsZero() {
 		e.since = 0
+		delete(b.sh.minted, string(e.key)) // the reaper may prune the actor from now on
 	} else {
 		s.metrics.hinted.Inc()
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/diskguard"
@@ -27,7 +28,7 @@ const (
 const (
 	pruneLeast = 12          // entries of which nothing is needed
 	pruneAge   = time.Second // since the last write: more are likely to follow
-	pruneMost  = 64 << 10    // bytes of an object
+	pruneMost  = 1 << 20     // bytes of an object
 	pruneBytes = 1 << 20     // of all objects of a call, so that they fit a transaction
 )
 
@@ -132,9 +133,11 @@ func (s *Store) Candidates(ctx context.Context, p, limit int, now time.Time, min
 // mayPrune reports whether a record can be pruned at all: something in it lives for good, and it is not large.
 func mayPrune(h record.Header) bool { return h.Life == replica.Life{} && h.Size <= pruneMost }
 
+// worthPruning reports whether an object has rested, and has enough births to prune. A typed one with an expiring sibling must wait
+// for another write: nodes would fold different rows before and after the expiry.
 func worthPruning(o vclock.Object, now int64) bool {
 	for i := range o.Siblings {
-		if o.Siblings[i].Stamp.Millis() > now-pruneAge.Milliseconds() {
+		if s := &o.Siblings[i]; s.Stamp.Millis() > now-pruneAge.Milliseconds() || s.Expiry != 0 && crdt.Typed(o) {
 			return false
 		}
 	}

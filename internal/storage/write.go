@@ -40,7 +40,8 @@ type op struct {
 	remove bool            // a deletion of what has the digest
 	digest vclock.Digest
 
-	write   *vclock.Write // a mint
+	write   *vclock.Write   // a mint
+	update  *replica.Update // or one that depends on what is there
 	applied func(vclock.Minted, uint64)
 	object  vclock.Object // a merge
 	opt     replica.MergeOptions
@@ -106,6 +107,11 @@ func (s *Store) MintAsync(
 ) (abandon func() bool) {
 	o := &op{} // not of the pool: it may be abandoned late
 	o.asMint(ctx, k, &w, applied)
+	return s.queueAsync(o, done)
+}
+
+// queueAsync queues a client's write. done and abandon are those of MintAsync.
+func (s *Store) queueAsync(o *op, done func(vclock.Minted, Ack, error)) (abandon func() bool) {
 	o.then = func(o *op) {
 		if o.err != nil {
 			done(vclock.Minted{}, Ack{}, o.err)
