@@ -15,7 +15,7 @@ import (
 
 // With a majority of the members lost for good, no epoch can be decided any more. An operator may then say that those
 // left go on alone: a forced removal. The epoch that makes it so is of a new lineage, so that whatever the lost side
-// still decides, should it come back, is told from it (DESIGN.md).
+// still decides, should it come back, is told from it (FORCE.md).
 //
 // The node that is asked is the proposer. It has every member that is left promise, durably, to store the epoch; then it stores that
 // itself and tells the others. The removal is made when all have stored it (held.go).
