@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -456,4 +457,197 @@ func TestAForcedRemovalCountsInWhoHasJoinedMeanwhile(t *testing.T) {
 		apply(t, a, forced("c,d,e"))
 		w.awaitEpoch(time.Minute, 3, a, b, f)
 	})
+}
+
+// An earlier program would be bound by its promise until the proposer says that it is over. So it is not asked.
+func TestAForcedRemovalNeedsTheSameProgramOnAll(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, nodes := w.members(5)
+		nodes[1] = w.restart(&cfgs[1], nodes[1], addrOf(2), true)
+		w.awaitAble(false, []ring.NodeID{nodeID("b")}, nodes[0])
+		w.lose(nodes[:2], nodes[2:]...)
+		if _, err := nodes[0].Apply(t.Context(), forced("c,d,e")); err == nil || !strings.Contains(err.Error(), "b would not wait") {
+			t.Errorf("with an earlier program: %v", err)
+		}
+		if nodes[1].promised() != nil {
+			t.Error("b has promised something")
+		}
+	})
+}
+
+// The proposer, a, and c run an earlier program, which uses a forced removal as soon as it hears of it. b goes along.
+func TestAForcedRemovalOfAnEarlierProgram(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, nodes := w.members(7)
+		left := nodes[:3]
+		for _, i := range []int{0, 2} {
+			left[i] = w.restart(&cfgs[i], left[i], addrOf(i+1), true)
+		}
+		w.lose(left, nodes[3:]...)
+		a := left[0]
+		s := a.decidedState()
+		next, err := a.planner().Force([]string{"d", "e", "f", "g"}, s.Layouts)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range left {
+			if _, err := a.callForce(t.Context(), n.cfg.Self, &forceMessage{forceAsk, next}); err == nil || !strings.Contains(err.Error(), "no such removal") {
+				t.Errorf("%s wants a removal that is not made: %v", n.cfg.Name, err)
+			}
+			if _, err := a.callForce(t.Context(), n.cfg.Self, &forceMessage{forcePromise, next}); err != nil {
+				t.Fatal(err)
+			}
+			if n.cfg.Hide != 0 {
+				n.mu.Lock()
+				n.made = next.Hash()
+				n.mu.Unlock()
+			}
+		}
+		s.Layouts = append(s.Layouts, next)
+		if err := a.note(s); err != nil {
+			t.Fatal(err)
+		}
+		a.offer(s)
+		a.tell(s, next)
+		w.awaitEpoch(time.Minute, 2, left...)
+	})
+}
+
+// A cluster of three is copied while all nodes are stopped. Later a and b are lost, c goes on by force, and d joins. Then the operator restores the
+// whole cluster from the copies, but forgets one host, which comes up with the directory that it has. As the manual says for that, it is stopped
+// for good, and the others are started again without the file that says "left behind". They must serve.
+func TestARestoredClusterServesAgainAfterAForgottenHost(t *testing.T) {
+	for name, forgotten := range map[string]int{"a host that has joined since": 3, "a member of the copies": 2} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				cfgs, nodes := w.journaled(3)
+				stop := func(nodes ...*Cluster) {
+					for _, n := range nodes {
+						w.stop(n)
+						w.markDead(n)
+					}
+					time.Sleep(time.Minute)
+				}
+				stop(nodes...)
+				var backups []*memState
+				for i := range cfgs {
+					backups = append(backups, cfgs[i].State.(*memState).copy())
+				}
+				for i := range nodes {
+					nodes[i] = w.startJournaled(cfgs[i], addrOf(i+1))
+				}
+				w.awaitReady(time.Minute, nodes...)
+				w.awaitWhole(time.Minute, nodes...)
+				w.awaitVoters(nodes...)
+				w.lose(nodes[2:], nodes[:2]...)
+				apply(t, nodes[2], forced("a,b"))
+				w.awaitEpoch(2*time.Minute, 2, nodes[2])
+				cfgs = append(cfgs, w.config("d", "c@"+addrOf(3)))
+				d := w.startJournaled(cfgs[3], addrOf(4))
+				w.awaitEpoch(2*time.Minute, 3, nodes[2], d)
+				stop(nodes[2], d)
+
+				later := cfgs[forgotten]
+				later.Fresh = false
+				var restored []*Cluster
+				start := func() {
+					restored = nil
+					for i := range backups {
+						if i != forgotten {
+							cfgs[i].State = backups[i]
+							restored = append(restored, w.startJournaled(cfgs[i], addrOf(i+1)))
+						}
+					}
+				}
+				start()
+				w.awaitReady(time.Minute, restored...)
+				old := w.startJournaled(later, addrOf(forgotten+1))
+				time.Sleep(10 * time.Minute)
+				stop(append(restored, old)...)
+				for _, b := range backups {
+					if err := b.Save(keyBehind, nil); err != nil {
+						t.Fatal(err)
+					}
+				}
+				start()
+				time.Sleep(time.Minute)
+				for _, n := range restored {
+					if err := n.Ready(); err != nil {
+						t.Errorf("%s: %v", n.cfg.Name, err)
+					}
+				}
+			})
+		})
+	}
+}
+
+// f was let in, and is away with c, d and e before it has adopted a layout. a stores a forced removal of the four, and b is killed before it does. Then
+// f is back, and after it c, d, e and b. The removal has to come to nothing, so f must not use it.
+func TestAJoinerThatIsGivenUpUsesNoForcedRemoval(t *testing.T) {
+	for _, how := range []string{"restarted", "cut off", "frozen"} {
+		for try := range 2 {
+			t.Run(fmt.Sprint(how, " ", try), func(t *testing.T) {
+				inWorld(t, func(t *testing.T, w *world) { joinerIsGivenUp(t, w, how, time.Duration(try)*7300*time.Millisecond) })
+			})
+		}
+	}
+}
+
+func joinerIsGivenUp(t *testing.T, w *world, how string, away time.Duration) {
+	cfgs, nodes := w.members(5)
+	a, b := nodes[0], nodes[1]
+	var back atomic.Bool
+	cfg := w.config("f", "a@"+addrOf(1))
+	cfg.Prepare = func(context.Context, *ring.Epochs) error {
+		if !back.Load() {
+			return errors.New("no member tells its reap rounds")
+		}
+		return nil
+	}
+	f := w.start(cfg, addrOf(6))
+	w.awaitEpochAtLeast(time.Minute, 2, nodes...)
+	if how == "restarted" {
+		w.kill(f)
+	} else {
+		w.apart(nodes, []*Cluster{f})
+	}
+	w.lose(nodes[:2], nodes[2:]...)
+	w.awaitDown(nodes[:2], f)
+
+	s := w.promisedTo(a, "c", "d", "e", "f")
+	w.kill(b)
+	if err := a.note(s); err != nil {
+		t.Fatal(err)
+	}
+	a.offer(s)
+	time.Sleep(away)
+
+	switch how {
+	case "restarted":
+		cfg.Fresh = false
+		back.Store(true)
+		f = w.start(cfg, addrOf(6))
+	case "cut off":
+		w.together()
+		time.Sleep(20 * time.Second)
+	case "frozen": // it wakes up, takes a for alive, and asks it as pollProgress does
+		w.together()
+		if err := f.fetch(t.Context(), a.cfg.Self); err != nil {
+			t.Fatal(err)
+		}
+	}
+	back.Store(true)
+	time.Sleep(5 * time.Second)
+	if e := f.Epochs(); e != nil && len(e.Newest().Layout().Lineages) > 0 {
+		t.Errorf("f uses the forced removal, which b has not stored")
+	}
+	for _, i := range []int{2, 3, 4, 1} {
+		nodes[i] = w.start(cfgs[i], addrOf(i+1))
+	}
+	time.Sleep(2 * time.Minute)
+	for _, n := range append(nodes, f) {
+		if err := n.Ready(); err != nil || n.Heard() != 2 || n.Epochs().Changing() {
+			t.Errorf("%s: heard %d, live %v: %v", n.cfg.Name, n.Heard(), n.Progress().Live, err)
+		}
+	}
 }

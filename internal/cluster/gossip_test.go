@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
@@ -346,6 +347,72 @@ func TestNothingIsLoggedAfterTheEnd(t *testing.T) {
 			if n := log.late.Load(); n > 0 {
 				t.Errorf("%d lines after the end", n)
 			}
+		})
+	}
+}
+
+// A node that seems dead and has shaken hands is looked for at once, not in the next round; one that is alive is not.
+func TestWhoConnectsIsLookedForAtOnce(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		_, n := w.abcd()
+		w.kill(n[2])
+		w.await(time.Minute, "its death is noticed", func() bool { return !n[0].Alive(n[2].cfg.Self) })
+		for _, x := range []struct {
+			who  *Cluster
+			more uint64
+		}{{n[1], 0}, {n[2], 1}} {
+			synctest.Wait()
+			before := n[0].counts.rejoins.Load()
+			if err := n[0].Verify(x.who.cfg.Self, x.who.Hello()); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			if more := n[0].counts.rejoins.Load() - before; more != x.more {
+				t.Errorf("%d attempts to reach %s, want %d", more, x.who.cfg.Name, x.more)
+			}
+		}
+	})
+}
+
+// The nodes of a running cluster are restarted one by one, once for each step from one secret to another one. All of them hear
+// each other all the time.
+func TestTheSecretChangesByRollingRestarts(t *testing.T) {
+	type settings struct {
+		secret string
+		accept []string
+	}
+	for name, steps := range map[string][]settings{
+		"another secret": {{"old", nil}, {"old", []string{"new"}}, {"new", []string{"old"}}, {"new", nil}},
+		"a first secret": {{"", nil}, {"", []string{"new"}}, {"new", []string{""}}, {"new", nil}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				var cfgs []Config
+				var n []*Cluster
+				for i, node := range []string{"a", "b", "c"} {
+					cfgs = append(cfgs, w.config(node, abc))
+					cfgs[i].Secret = steps[0].secret
+					n = append(n, w.start(cfgs[i], addrOf(i+1)))
+				}
+				w.awaitReady(time.Minute, n...)
+				for _, step := range steps[1:] {
+					for i := range n {
+						w.stop(n[i])
+						cfgs[i].Fresh, cfgs[i].Secret, cfgs[i].Accept = false, step.secret, step.accept
+						n[i] = w.start(cfgs[i], addrOf(i+1))
+						w.awaitWhole(time.Minute, n...)
+						time.Sleep(time.Minute) // probes that nobody can read end in a death
+						w.awaitWhole(0, n...)
+					}
+				}
+				w.stop(n[2])
+				cfgs[2].Secret, cfgs[2].Accept = steps[0].secret, nil
+				n[2] = w.start(cfgs[2], addrOf(3))
+				time.Sleep(time.Minute)
+				if n[0].Alive(nodeID("c")) || n[2].Alive(nodeID("a")) {
+					t.Error("a node with the former secret is heard")
+				}
+			})
 		})
 	}
 }

@@ -12,10 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"

@@ -268,3 +268,151 @@ func TestACopyReadsByTheEpochToWhichOthersWrite(t *testing.T) {
 		}
 	})
 }
+
+// a ran the latest release, which tells nobody of its journal, and was alone when its directory was copied while it ran. Then b and c have joined. The disk of
+// a is lost, and this program is started with the copy. Only the epochs can tell that it is one. To a, b and c are strangers, but it has no other members
+// that could tell it. It must not serve in a cluster of its own, while b and c count it as a member.
+func TestACopyOfALoneNodeListensToTheOthers(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfg := w.config("a", "")
+		a := w.start(cfg, addrOf(1))
+		w.awaitReady(time.Minute, a)
+		copied := cfg.State.(*memState).copy()
+		b, c := w.start(w.config("b", "a@"+addrOf(1)), addrOf(2)), w.start(w.config("c", "a@"+addrOf(1)), addrOf(3))
+		w.awaitEpoch(time.Minute, 2, a, b, c)
+		w.awaitVoters(a, b, c)
+		w.kill(a)
+		w.awaitDown([]*Cluster{b, c}, a)
+
+		cfg.State, cfg.Fresh = copied, false
+		a = w.startJournaled(cfg, addrOf(1))
+		w.awaitText(5*time.Minute, a, RolledBack)
+	})
+}
+
+// The directories of a and c were copied while they ran the latest release. Since then d and e have joined, and b has left. The disks of a and c are lost, and
+// this program is started with the copies. They are most members of their old epoch. They must not serve by it, since d and e count them as members.
+func TestCopiesOfMostMembersListenToTheOthers(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, nodes := w.members(3)
+		a, c := cfgs[0].State.(*memState).copy(), cfgs[2].State.(*memState).copy()
+		for i, name := range []string{"d", "e"} {
+			nodes = append(nodes, w.start(w.config(name, "c@"+addrOf(3)+",a@"+addrOf(1)), addrOf(4+i)))
+			w.awaitEpoch(time.Minute, uint64(2+i), nodes...)
+		}
+		w.awaitVoters(nodes...)
+		apply(t, nodes[2], epochs.Request{Action: epochs.ActionLeave, Node: "b"})
+		w.awaitEpoch(time.Minute, 4, nodes[0], nodes[2], nodes[3], nodes[4])
+		for _, n := range nodes[:3] {
+			w.kill(n)
+		}
+		w.awaitDown(nodes[3:], nodes[0], nodes[2])
+
+		cfgs[0].State, cfgs[2].State = a, c
+		cfgs[0].Fresh, cfgs[2].Fresh = false, false
+		nodes[0], nodes[2] = w.startJournaled(cfgs[0], addrOf(1)), w.startJournaled(cfgs[2], addrOf(3))
+		w.awaitText(5*time.Minute, nodes[0], RolledBack)
+		w.awaitText(5*time.Minute, nodes[2], RolledBack)
+	})
+}
+
+// As in the first test, but a has left since its directory was copied.
+func TestACopyOfALoneNodeThatHasLeftListensToTheOthers(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfg := w.config("a", "")
+		a := w.start(cfg, addrOf(1))
+		w.awaitReady(time.Minute, a)
+		copied := cfg.State.(*memState).copy()
+		b, c := w.start(w.config("b", "a@"+addrOf(1)), addrOf(2)), w.start(w.config("c", "a@"+addrOf(1)), addrOf(3))
+		w.awaitEpoch(time.Minute, 2, a, b, c)
+		w.awaitVoters(a, b, c)
+		apply(t, b, epochs.Request{Action: epochs.ActionLeave, Node: "a"})
+		w.awaitEpoch(time.Minute, 3, b, c)
+		w.kill(a)
+		w.awaitDown([]*Cluster{b, c}, a)
+
+		cfg.State, cfg.Fresh, cfg.Seeds = copied, false, seedsOf("b@"+addrOf(2))
+		a = w.startJournaled(cfg, addrOf(1))
+		w.awaitText(5*time.Minute, a, RolledBack)
+	})
+}
+
+// The directory of c is copied. Since then all other machines were replaced: d and e have joined, and a and b have left. After a loss of power, the disk of
+// c is gone, the copy is put back, and the operator deletes what the nodes know of each other's starts, as the manual says. c knows neither d nor e. It must
+// not serve by its old epoch, in which it is alone.
+func TestACopyThatKnowsNobodyOfTheOthersIsTakenForOne(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, nodes := w.journaled(3)
+		copied := cfgs[2].State.(*memState).copy()
+		all := append([]*Cluster{}, nodes...)
+		for i, name := range []string{"d", "e"} {
+			cfgs = append(cfgs, w.config(name, "c@"+addrOf(3)))
+			all = append(all, w.startJournaled(cfgs[3+i], addrOf(4+i)))
+			w.awaitEpoch(time.Minute, uint64(2+i), all...)
+		}
+		w.awaitVoters(all...)
+		apply(t, nodes[2], epochs.Request{Action: epochs.ActionLeave, Node: "a"})
+		w.awaitEpoch(time.Minute, 4, all[1:]...)
+		w.kill(nodes[0])
+		apply(t, nodes[2], epochs.Request{Action: epochs.ActionLeave, Node: "b"})
+		w.awaitEpoch(time.Minute, 5, all[2:]...)
+		for _, n := range all[1:] {
+			w.kill(n)
+		}
+		time.Sleep(time.Minute)
+
+		cfgs[2].State = copied
+		for i := 2; i < 5; i++ {
+			s := cfgs[i].State.(*memState)
+			delete(s.files, keySeen)
+			delete(s.files, keyFrames)
+			cfgs[i].Fresh = false
+			all[i] = w.startJournaled(cfgs[i], addrOf(i+1))
+		}
+		w.awaitText(5*time.Minute, all[2], RolledBack)
+	})
+}
+
+// The virtual machine of c is put back to a snapshot that has its memory, too: the process goes on, with the disk of that time. It is no new start, and
+// yet lacks what it has acknowledged since. It remembers that it has told the others of its last frame, and nobody writes.
+func TestAProcessThatGoesBackWithItsDiskIsTakenForACopy(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, nodes := w.journaled(3)
+		time.Sleep(10 * time.Second) // the others hear how far the journal of c is
+		c := nodes[2]
+		starts, hello, snapshot := slices.Clone(c.starts), slices.Clone(c.Hello()), cfgs[2].State.(*memState).copy()
+		told := map[*Cluster]remote{}
+		c.mu.Lock()
+		for _, n := range nodes[:2] {
+			told[n] = *c.peers[n.cfg.Self]
+		}
+		c.mu.Unlock()
+		for range 10 {
+			if err := c.journal.Load().Add(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(10 * time.Second)
+		w.kill(c)
+		w.awaitDown(nodes[:2], c)
+		cfgs[2].State = snapshot
+		c = w.startWith(cfgs[2], addrOf(3), func(c *Cluster) {
+			c.start, c.starts = starts[len(starts)-1], starts
+			h, err := decodeHello(hello)
+			if err != nil {
+				t.Fatal(err)
+			}
+			w.setJournal(c, Journal{Found: h.Frame, Synced: func() uint64 { return lastFrame(snapshot) }})
+			c.hello.Store(&hello)
+			for n, p := range told {
+				c.peers[n.cfg.Self].told, c.peers[n.cfg.Self].toldStart = p.told, p.toldStart
+			}
+		})
+		w.awaitText(10*time.Minute, c, RolledBack)
+	})
+}
+
+func lastFrame(s *memState) uint64 {
+	b, _ := s.Load(keyJournal) // which never fails
+	return binary.BigEndian.Uint64(append(make([]byte, 8-len(b)), b...))
+}

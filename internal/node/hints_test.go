@@ -1,8 +1,11 @@
 package node
 
 import (
+	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/lifecycle"
 	"github.com/dunlindb/dunlin/internal/replica"
@@ -61,5 +64,46 @@ func TestBehindIsAlsoWhatLeftThePartition(t *testing.T) {
 	}
 	if m, _ := store.Marks(8 + 3); m&replica.MarkBehind == 0 {
 		t.Error("not marked")
+	}
+}
+
+// A node hears of dropped hints while its store gives a bucket partitions of its own. The bucket's keys are behind, too.
+func TestBehindWhileABucketIsNumbered(t *testing.T) {
+	var hold atomic.Bool
+	held, release := make(chan struct{}), make(chan struct{})
+	self := ring.NodeID{1}
+	store, err := storage.Open(storage.MemoryDir(self, "test"), storage.Options{InMemory: true, Partitions: 8, Commit: func(commit func() error) error {
+		if hold.CompareAndSwap(true, false) {
+			close(held)
+			<-release
+		}
+		return commit()
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	l := ring.Layout{Epoch: 1, Cluster: "c", ClusterID: [16]byte{1}, Partitions: 8, N: 2, Members: []ring.Member{{ID: self, Name: "a", Weight: 1}, {ID: ring.NodeID{2}, Name: "b", Weight: 1}}}
+	rg, err := ring.New(l, l.N)
+	if err != nil {
+		t.Fatal(err)
+	}
+	e, err := ring.NewEpochs([]*ring.Ring{rg}, 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := receiver{ownCopy{store}, func() *ring.Epochs { return e }, self, &lifecycle.Gate{}}
+	hold.Store(true)
+	done := make(chan error, 2)
+	go func() { done <- store.Number(t.Context(), []string{"x"}) }()
+	<-held
+	go func() { done <- r.MarkBehind(t.Context(), []int{3}) }()
+	<-time.After(100 * time.Millisecond)
+	close(release)
+	if err := errors.Join(<-done, <-done); err != nil {
+		t.Fatal(err)
+	}
+	if m, _ := store.MarksOf(replica.Key{Partition: 3, Bucket: "x"}); m&replica.MarkBehind == 0 {
+		t.Error("the bucket's keys in slice 3 are not behind")
 	}
 }

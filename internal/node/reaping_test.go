@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/replica"
-
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )

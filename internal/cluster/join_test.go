@@ -2,13 +2,118 @@ package cluster
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/paxos"
+	"github.com/dunlindb/dunlin/ring"
 )
+
+type answers []byte
+
+func (a answers) Call(context.Context, ring.NodeID, string, []byte) ([]byte, error) { return a, nil }
+
+// x joins, and adopts its first layout at the very moment at which a node answers it. That happens once in the life of a node, so the test has it happen
+// again and again.
+func TestANodeMayAskWhileItBecomesAMember(t *testing.T) {
+	c, err := New((&world{t: t}).config("x", ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	first := ring.Layout{Cluster: "dunlin", ClusterID: [16]byte{1}, Epoch: 2, N: 3, Partitions: 64}
+	for _, name := range []string{"a", "b", "x"} {
+		first.Members = append(first.Members, ring.Member{ID: nodeID(name), Name: name, Weight: 1})
+		c.metSince[nodeID(name)] = 1
+	}
+	c.Connect(answers(epochs.State{Layouts: []ring.Layout{first}}.Encode()))
+	defer func() {
+		if r := recover(); r != nil {
+			t.Errorf("the process of x ends: %v", r)
+		}
+	}()
+	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); {
+		c.mu.Lock()
+		c.state, c.layout = epochs.State{}, nil
+		c.mu.Unlock()
+		adopted := make(chan struct{})
+		go func() {
+			defer close(adopted)
+			c.mu.Lock()
+			c.state, c.layout = epochs.State{Layouts: []ring.Layout{first}}, &first
+			c.mu.Unlock()
+		}()
+		for range 20 {
+			if _, err := c.askLive(t.Context(), nodeID("a")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		<-adopted
+	}
+}
+
+// One node is not kept waiting for others for long; those that keep coming are one epoch, and nobody waits for ever for the
+// last.
+func TestHowLongJoinsAreGathered(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		_, nodes := w.abc()
+		c := nodes[0]
+		ask := func(i int, after time.Duration) {
+			time.Sleep(after)
+			cfg := w.config(fmt.Sprint("x", i), abc)
+			j := joinRequest{member: cfg.self()}
+			if _, err := c.serveJoin(t.Context(), j.member.ID, j.encode()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		due := func(want time.Duration) {
+			t.Helper()
+			if joins, got := c.gathered(); got != want || len(joins) > 0 {
+				t.Errorf("%d nodes are let in, and the others wait for %v, want %v", len(joins), got, want)
+			}
+		}
+		ask(0, 0)
+		due(joinPause)
+		ask(0, joinPause/2) // the same again
+		due(joinPause / 2)
+		ask(1, joinPause/4)
+		due(joinPause)
+		ask(2, joinPause*3/4)
+		due(joinPause)
+		ask(3, joinPause*3/4)
+		due(joinWindow - joinPause*9/4)
+	})
+}
+
+// A new node has been let in, and answers no calls, as if it were frozen. The members that it has asked again end as soon as
+// usual when they are stopped.
+func TestAMemberStopsAlthoughANewOneDoesNotAnswer(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		_, nodes := w.abc()
+		d := w.startWith(w.config("d", abc), addrOf(4), func(d *Cluster) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			for _, c := range nodes {
+				w.cut[[2]*Cluster{c, d}] = true
+			}
+		})
+		w.await(time.Minute, "d is let in", func() bool {
+			return !slices.ContainsFunc(nodes, func(c *Cluster) bool { return !c.live().Member(d.cfg.Self) })
+		})
+		time.Sleep(5 * time.Second) // it asks again
+		for _, c := range nodes {
+			began := time.Now()
+			w.stop(c)
+			if took := time.Since(began); took > 5*time.Second {
+				t.Errorf("%s has stopped after %v", c.cfg.Name, took)
+			}
+		}
+	})
+}
 
 // askedBy reports whether a node holds requests to join.
 func (c *Cluster) askedBy(other *Cluster) bool {
