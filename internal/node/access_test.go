@@ -11,6 +11,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -110,6 +111,7 @@ func TestANewMemberIsAsClosedAsTheCluster(t *testing.T) {
 
 // A node that required credentials is still closed when the setting is forgotten, and the calls between nodes need none.
 func TestAClosedClusterStaysClosed(t *testing.T) {
+	t.Parallel()
 	const secret = "a secret of some length"
 	cfg := settings(t, 2)
 	for i := range cfg {
@@ -156,6 +158,7 @@ func TestAClosedClusterStaysClosed(t *testing.T) {
 
 // A token is revoked while n3 is down. Later all nodes are stopped, and started at once. As docs/security.md says, n3 asks the others before it serves.
 func TestATokenStaysRevokedWhenAllStartAtOnce(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	const secret = "a secret of some length"
 	cfgs := settings(t, 3)

@@ -10,10 +10,12 @@ import (
 
 	"github.com/dunlindb/dunlin/api"
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // The plan of a bucket's n tells what its change then moves, and what other buckets hold does not count.
 func TestPlanOfABucketsN(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	cfg := settings(t, 3)
 	var nodes []*Node
@@ -91,6 +93,7 @@ func TestPlanOfABucketsN(t *testing.T) {
 // A write is on all three replicas, and the value of one is damaged. If that one alone keeps the key, it must take the value from the
 // others before they drop theirs.
 func TestALowerNKeepsAWholeValue(t *testing.T) {
+	t.Parallel()
 	for _, how := range []string{"no damage", "unnoticed", "noticed while a peer is down"} {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()

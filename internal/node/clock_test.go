@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -32,6 +33,7 @@ func startAt(t *testing.T, c config.Config, clock *skewed) *Node {
 // later write win where the last writer wins. An expired value is expired by the clock of the node that answers. The
 // nodes speak real HTTP and have real disks; the clock is theirs alone.
 func TestClocksSetForthAndBack(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	cfg := settings(t, 3)
 	clocks := []*skewed{{}, {}, {}}

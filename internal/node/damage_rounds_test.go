@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -14,6 +15,7 @@ import (
 // A read repair is held up while its key is deleted and removed for good. Its target is killed, and one byte of the frame that entered the
 // round is damaged. The repair arrives as soon as the target listens again. All other members are alive, and know the round.
 func TestALateRepairMeetsNoLostRound(t *testing.T) {
+	tier.Heavy(t)
 	for _, damaged := range []bool{false, true} {
 		t.Run(fmt.Sprint("damaged ", damaged), func(t *testing.T) {
 			var nodes []*Node
@@ -89,6 +91,7 @@ func repairOf(t *testing.T, n *Node, i int) []byte {
 
 // As TestALateRepairMeetsNoLostRound, but the target meets only half of the members. One that knows the round answers all the time.
 func TestLostRoundsAreAskedOfAMinority(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	var nodes []*Node
 	cfg := settings(t, 4)

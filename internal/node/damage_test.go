@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/antientropy"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 )
@@ -275,6 +276,7 @@ func TestDamageTakesBackNoReapRound(t *testing.T) {
 
 // With one replica, a hint that has replaced a damaged value moves with its partition like any other write.
 func TestAHintOnADamagedValueSurvivesALeave(t *testing.T) {
+	tier.Heavy(t)
 	for _, fault := range []bool{false, true} {
 		t.Run(fmt.Sprint("fault ", fault), func(t *testing.T) {
 			t.Parallel()
@@ -336,6 +338,7 @@ func TestAHintOnADamagedValueSurvivesALeave(t *testing.T) {
 // A write is on two of three replicas. The first finds its value damaged, and stores the next write as an incomplete record. The
 // second loses both. Its repair must take the write from the first.
 func TestAnIncompleteRecordIsTakenOver(t *testing.T) {
+	tier.Heavy(t)
 	for _, how := range []string{"damaged frames", "power cut"} {
 		for _, fault := range []bool{false, true} {
 			t.Run(fmt.Sprint(how, " fault ", fault), func(t *testing.T) {
@@ -417,6 +420,7 @@ func TestAnIncompleteRecordIsTakenOver(t *testing.T) {
 
 // With one replica, the log names a key whose value a start found lost, if the key moves.
 func TestALostValueIsNamedInALeave(t *testing.T) {
+	tier.Heavy(t)
 	cfg := settings(t, 3)
 	var nodes []*Node
 	for i := range cfg {
@@ -485,6 +489,7 @@ func recountMisreading(t *testing.T, n *Node, p int, value []byte) {
 
 // With one replica, a value that could not be read for a moment moves with its partition like any other.
 func TestAPassingReadErrorLosesNoKeyInALeave(t *testing.T) {
+	t.Parallel()
 	for _, fault := range []bool{false, true} {
 		t.Run(fmt.Sprint("fault ", fault), func(t *testing.T) {
 			t.Parallel()

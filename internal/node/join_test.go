@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 )
@@ -89,6 +90,7 @@ func TestJoinMovesTheFairShare(t *testing.T) {
 // The only primary of a key is down, and a fallback acknowledges a write. A node joins that is to own the key, and is given up before it ever was
 // read from. It has acknowledged nothing to a client, and all that have are alive.
 func TestAJoinerThatIsRemovedTakesNoHintWithIt(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	const keys = 60
 	cfgs := settings(t, 4)

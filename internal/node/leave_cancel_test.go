@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -94,6 +95,7 @@ func standsAlone(t *testing.T, epoch uint64, nodes []*Node) {
 // proposer had been killed. The operator takes that back with `dunlin cancel`, and starts the node, since the change waits for it. The node
 // owns partitions only in the middle one of three live epochs. Its old copy must not bring the key back.
 func TestALeaverThatIsTakenBackAndCancelledBringsNothingBack(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	nodes, key := fourWithAKey(t)
 	stay, leaver := nodes[:3], nodes[3]
@@ -149,6 +151,7 @@ func fourWithAKey(t *testing.T) (nodes []*Node, key int) {
 // A member has left, and the others remove a deleted key for good. It is taken back, and drops its old copy. Then it is killed, and one byte of
 // the frame with these deletions is damaged. The old copy must not bring the key back.
 func TestDamageUndoesNoDropOfALeaverThatIsTakenBack(t *testing.T) {
+	tier.Heavy(t)
 	for _, damaged := range []bool{false, true} {
 		t.Run(fmt.Sprint("damaged ", damaged), func(t *testing.T) {
 			t.Parallel()
@@ -203,6 +206,7 @@ func TestDamageUndoesNoDropOfALeaverThatIsTakenBack(t *testing.T) {
 // A member delivers a hint, leaves, and is killed. One byte of the frame that deleted the hint is damaged. The others remove the key for good. Then
 // the member is taken back.
 func TestALeaverThatIsTakenBackBringsNoHintBack(t *testing.T) {
+	tier.Heavy(t)
 	for _, damaged := range []bool{false, true} {
 		t.Run(fmt.Sprint("damaged ", damaged), func(t *testing.T) {
 			t.Parallel()

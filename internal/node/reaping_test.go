@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -16,6 +17,7 @@ import (
 // A key that was written through many starts of a node gets a short version vector again, on all replicas the same, and
 // keeps its value; who has read it before can replace it.
 func TestVersionVectorsArePruned(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for the reaper")

@@ -8,18 +8,21 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // The keys of a cluster of four were deleted by mistake, and the time to live of a bucket was changed, so the cluster is restored from copies that were made
 // before. The host of n4 is forgotten: it is down. A new node, n5, joins. Then n4 comes up with the directory that it has, and refuses the restored nodes. As
 // the manual says, it is stopped for good, and the others are started again. They must still have the restored values.
 func TestAForgottenHostDeletesNothingOfARestoredCluster(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	forgetHost(t, 3)
 }
 
 // As above, but n3 is down for a while when n4 comes up. So n4 refuses two of the four members that it knows, which are not most of them.
 func TestAForgottenHostDeletesNothingWhileAnotherOneIsDown(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	forgetHost(t, 2)
 }
@@ -144,6 +147,7 @@ func forgetHost(t *testing.T, up int) {
 // A cluster of three is restored to a moment before n4 joined, and n4 is started once with its old directory. It refuses the others, so it is stopped for
 // good, and they are started again. Then one of them gets a greater share. What moves to it must not be dropped before it has been copied.
 func TestARestoredClusterKeepsWhatItMoves(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	cfgs := settings(t, 4)
 	for i := range cfgs {
@@ -226,6 +230,7 @@ func TestARestoredClusterKeepsWhatItMoves(t *testing.T) {
 //
 // The test runs alone. With the race detector, its large values take so long that the nodes of other tests would judge each other down.
 func TestTheSameChangeOfARestoredClusterLosesNothing(t *testing.T) {
+	tier.Heavy(t)
 	cfgs := settings(t, 4)
 	var nodes []*Node
 	for i := range cfgs {

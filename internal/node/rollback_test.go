@@ -12,6 +12,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/proof/dircopy"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/internal/wire"
@@ -21,6 +22,7 @@ import (
 // The directory of a node is copied while the node runs, and put back after all its keys were replaced. The node stays out of service, also when it is
 // started again, and the others serve without it.
 func TestACopyOfARunningDirectoryStaysOut(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	cfg, nodes, backup := copiedWhileRunning(t, config.DurabilityFsync)
 	for i := range 50 {
@@ -51,6 +53,7 @@ func TestACopyOfARunningDirectoryStaysOut(t *testing.T) {
 // As above, with values in the copy of keys that were removed for good. Neither a read nor a node that joins may take them from it,
 // also when the copy's journal is damaged.
 func TestNothingComesBackOutOfACopy(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	for name, durability := range map[string]string{"fsync": config.DurabilityFsync, "os": config.DurabilityOS, "damaged": config.DurabilityFsync} {
 		t.Run(name, func(t *testing.T) {
@@ -231,6 +234,7 @@ func TestACopyThatIsRefusedCountsInNoRead(t *testing.T) {
 // A copy that stays out of service is alive, and so a primary of keys. The others refuse what it has read in an earlier reap round, so that it
 // must not conduct the writes which they forward.
 func TestACopyThatStaysOutConductsNoWrite(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	var nodes []*Node
 	for i, c := range settings(t, 4) {
@@ -273,6 +277,7 @@ func TestACopyThatStaysOutConductsNoWrite(t *testing.T) {
 // A copy has an old value of a key that was removed for good. Its small files were copied later than the value, and name the reap round that
 // the node had begun to remove the key. If the node went on with that round at once, no peer would be in a later one, and the value would come back.
 func TestACopyDoesNotGoOnWithAReapRound(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	cfg, nodes, backup := copiedWhileRunning(t, config.DurabilityFsync)
 	removeKey(t, nodes, 0)
@@ -359,6 +364,7 @@ func TestACopyThatIsRefusedAcknowledgesNoWrite(t *testing.T) {
 // is lost, and its copy is put back once more, as it is. The others refuse it. It remembers later frames of theirs than they have, and refuses them, too. That
 // must not take them out of service.
 func TestACopyThatIsPutBackTwiceStopsNobodyElse(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	var nodes []*Node
 	for _, c := range settings(t, 3) {
@@ -422,6 +428,7 @@ func TestACopyThatIsPutBackTwiceStopsNobodyElse(t *testing.T) {
 // The directory of the first node is copied while that is the only member. Others join, a key is removed for good, and the copy is put back while the
 // others run. It serves alone until it meets them, and never again.
 func TestACopyFromBeforeTheOthersJoinedStaysOut(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	cfgs := settings(t, 3)
 	for i := range cfgs {
@@ -473,6 +480,7 @@ func TestACopyFromBeforeTheOthersJoinedStaysOut(t *testing.T) {
 // A directory is copied while its node runs, and is put back after the layout has changed several times. No key was written meanwhile. The
 // node must notice, also if the others have lost what they knew of its journal.
 func TestACopyFromBeforeChangesWithoutWritesStaysOut(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	for _, known := range []bool{true, false} {
 		t.Run(fmt.Sprintf("known=%v", known), func(t *testing.T) {

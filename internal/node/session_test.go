@@ -5,6 +5,8 @@ import (
 	"math"
 	"net/http"
 	"testing"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 const sessionHeader = "Dunlin-Session"
@@ -50,6 +52,7 @@ func TestAFreshReadOfASessionCostsNoMessage(t *testing.T) {
 
 // What all primaries hold needs no name, so a session that reads many old keys stays as it was.
 func TestASessionReadsManyOldKeys(t *testing.T) {
+	tier.Heavy(t)
 	if testing.Short() {
 		t.Skip("4,000 requests one after another; for the race detector, which runs with -short, the other tests of sessions do the same")
 	}

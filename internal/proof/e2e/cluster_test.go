@@ -12,6 +12,7 @@ import (
 // One node is killed: the others serve quorums at once, say clearly when they cannot, and the node comes back with
 // all that it acknowledged and learns what it missed by read repair.
 func TestKilledNodeComesBack(t *testing.T) {
+	t.Parallel()
 	f := newFlock(t, 3)
 	f.start(f.nodes...)
 	f.ready(f.nodes...)
@@ -53,6 +54,7 @@ func TestKilledNodeComesBack(t *testing.T) {
 
 // All nodes are killed at the same moment and come back: one cluster again, nothing lost.
 func TestAllKilledAtOnceComeBack(t *testing.T) {
+	t.Parallel()
 	f := newFlock(t, 5)
 	f.start(f.nodes...)
 	f.ready(f.nodes...)
@@ -93,6 +95,7 @@ func TestAllKilledAtOnceComeBack(t *testing.T) {
 
 // What a node cannot start with is one line on stderr that names the setting, and exit code 1.
 func TestStartErrorsNameTheSetting(t *testing.T) {
+	t.Parallel()
 	f := newFlock(t, 3)
 	f.start(f.nodes...)
 	f.ready(f.nodes...)

@@ -13,6 +13,7 @@ import (
 
 // TestCommands runs the client commands against real nodes.
 func TestCommands(t *testing.T) {
+	t.Parallel()
 	f := running(t, 3)
 	env := []string{"DUNLIN_URL=http://" + f.nodes[0].http, "PATH=" + os.Getenv("PATH")}
 	ends := func(code int, args ...string) string {

@@ -101,6 +101,7 @@ func soon(t *testing.T, what string, f func()) {
 
 // TestContractWithNodesDown freezes one node of five and kills another.
 func TestContractWithNodesDown(t *testing.T) {
+	t.Parallel()
 	f := running(t, 5)
 	up, frozen, dead := f.nodes[:3], f.nodes[3], f.nodes[4]
 	primary, other := up[0], up[1]

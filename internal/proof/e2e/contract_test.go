@@ -130,6 +130,7 @@ func running(t *testing.T, n int) *flock {
 // TestContract checks what the HTTP interface promises through every node of a cluster of five, in which three nodes
 // own a key and two only forward.
 func TestContract(t *testing.T) {
+	t.Parallel()
 	f := running(t, 5)
 	for name, check := range map[string]func(*testing.T, *flock){
 		"life of a key": lifeOfAKey, "siblings": siblingsEverywhere, "unseen": nothingUnseenIsReplaced,

@@ -11,6 +11,7 @@ import (
 // no quorum until it has compared itself with every other replica, and then serves again by itself; also when all
 // nodes were killed at once.
 func TestKilledWithoutFsyncCountsAgainAfterExchanges(t *testing.T) {
+	heavy(t)
 	f := newFlock(t, 3)
 	for _, p := range f.nodes {
 		p.env = append(p.env, "DUNLIN_DURABILITY=os")

@@ -184,6 +184,7 @@ func TestElastic(t *testing.T) {
 
 // A disk is lost: a node of the same name with an empty directory takes the member's place and is filled.
 func TestWipedNodeIsReplaced(t *testing.T) {
+	heavy(t)
 	f := newFlock(t, 3)
 	f.start(f.nodes...)
 	f.ready(f.nodes...)

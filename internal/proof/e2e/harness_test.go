@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // binary is the program under test, built once.
@@ -52,22 +52,16 @@ func need(t *testing.T, what string, missing error) {
 	if missing == nil {
 		return
 	}
-	if required(what) {
+	if tier.Required(what) {
 		t.Fatalf("%s is required (DUNLIN_REQUIRE), but: %v", what, missing)
 	}
 	t.Skipf("needs %s: %v", what, missing)
 }
 
-func required(what string) bool {
-	return slices.Contains(strings.Split(os.Getenv("DUNLIN_REQUIRE"), ","), what)
-}
-
 // heavy skips a test that takes long, unless it is asked for.
 func heavy(t *testing.T) {
 	t.Helper()
-	if !required("heavy") {
-		t.Skip("a heavy test: set DUNLIN_REQUIRE=heavy, as .ci/run does")
-	}
+	tier.Heavy(t)
 }
 
 func installed(program string) error {

@@ -18,6 +18,7 @@ import (
 // With the files of dunlin cert, nodes serve HTTPS to curl, to the commands and to the Go client. Another dunlin cert renews the
 // certificate while clients go on.
 func TestHTTPS(t *testing.T) {
+	t.Parallel()
 	need(t, "curl", installed("curl"))
 	dir := filepath.Join(t.TempDir(), "keys")
 	cert := func(args ...string) {

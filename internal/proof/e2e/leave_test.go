@@ -13,6 +13,7 @@ import (
 // With DUNLIN_LEAVE_ON_STOP a SIGTERM makes the node leave, and exit code 0 says that its disk is not needed any more. A
 // second signal ends it at once, whatever is still waited for.
 func TestLeaveOnStop(t *testing.T) {
+	t.Parallel()
 	f := newFlock(t, 4)
 	for _, p := range f.nodes {
 		p.set("DUNLIN_LEAVE_ON_STOP", "true")

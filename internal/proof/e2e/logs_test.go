@@ -15,6 +15,7 @@ import (
 // Every line of a JSON log can be read by programs: it names its node once, and holds no list of bytes and no bare
 // nanoseconds.
 func TestLogsInJSON(t *testing.T) {
+	t.Parallel()
 	f := newFlock(t, 2)
 	for _, p := range f.nodes {
 		p.env = append(p.env, "DUNLIN_LOG_FORMAT=json", "DUNLIN_LOG_LEVEL=debug", "DUNLIN_ODD=1")

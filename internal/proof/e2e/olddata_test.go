@@ -15,6 +15,7 @@ import (
 // The data directories of earlier programs, which were killed, are opened whole by this one, also if it is killed while it
 // brings them into its own format.
 func TestDataOfEarlierPrograms(t *testing.T) {
+	heavy(t)
 	for commit, format := range map[string]int{"b6e2dbe": 1, firstRelease: 2, released: 2} {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel() // they mostly wait

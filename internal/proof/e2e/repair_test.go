@@ -8,6 +8,7 @@ import (
 
 // The repair command compares all replicas of all keys, through every node, and says what it did.
 func TestRepairCommand(t *testing.T) {
+	heavy(t)
 	f := newFlock(t, 3)
 	f.start(f.nodes...)
 	f.ready(f.nodes...)
@@ -31,6 +32,7 @@ func TestRepairCommand(t *testing.T) {
 
 // One partition is repaired by its primaries, whichever node is asked.
 func TestRepairOfOnePartition(t *testing.T) {
+	t.Parallel()
 	f := newFlock(t, 5)
 	f.start(f.nodes...)
 	f.ready(f.nodes...)

@@ -54,6 +54,7 @@ func TestSessions(t *testing.T) {
 
 // With curl and a file for its cookies, a client reads what it has written through any node, also while one is down.
 func TestSessionsWithCurl(t *testing.T) {
+	t.Parallel()
 	need(t, "curl", installed("curl"))
 	f := newFlock(t, 3)
 	f.start(f.nodes...)

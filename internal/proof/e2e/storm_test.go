@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // storm does to a cluster of three, or four, nodes what clients must not notice. What it does lasts for some tries of theirs, so that it
@@ -38,7 +39,7 @@ const (
 func newStorm(t *testing.T, seed uint64) *storm {
 	s := &storm{rnd: rand.New(rand.NewPCG(seed, 1<<32)), done: map[string]int{}}
 	network, err := fleet.NewLab(4)
-	if required("netns") {
+	if tier.Required("netns") {
 		need(t, "netns", err)
 	}
 	if err == nil {

@@ -92,6 +92,7 @@ func TestTortureWithoutFsync(t *testing.T) {
 
 // The command does what it is for, tells what it did, leaves nothing behind, and its history can be judged again.
 func TestTortureCommand(t *testing.T) {
+	heavy(t)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "history.jsonl")
 	out := tortured(t, "--kills", "6", "--nodes", "3", "--network", "no", "--seed", "7", "--dir", dir, "--history", file)

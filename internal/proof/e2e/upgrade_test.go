@@ -20,7 +20,10 @@ import (
 // An operator replaces the program of the latest release by this one, node after node, while clients work. One node goes back
 // to the release for a while. A new node joins the mixed cluster and leaves it later. Nothing acknowledged is lost, nothing
 // deleted comes back, and no request fails. Tokens, sessions and contexts of either program work on all nodes.
-func TestRollingUpgrade(t *testing.T) { rollingUpgrade(t, released) }
+func TestRollingUpgrade(t *testing.T) {
+	heavy(t)
+	rollingUpgrade(t, released)
+}
 
 // Nodes of the first release have the secret, too, but cannot encrypt. They drop forwarded requests when they stop.
 func TestRollingUpgradeFromTheFirstRelease(t *testing.T) {

@@ -21,6 +21,7 @@ var floors = map[string]int{
 	"internal/wire":             0,
 	"internal/proof/checker":    0, // pure: judges histories
 	"internal/proof/dircopy":    0, // copies directories, whoever wrote them
+	"internal/proof/tier":       0, // which tests are wanted
 	"internal/proof/gossipnet":  0, // a network in memory
 	"internal/config":           0, // plain data
 	"internal/certs":            0, // certificates and their files

@@ -202,7 +202,7 @@ func (m mutant) prove(built func(dir string) string, test string) (found string,
 	pkg, test, _ := strings.Cut(test, " ")
 	dir := path.Join(root, pkg)
 	run := exec.Command(built(dir), "-test.run", "^"+strings.ReplaceAll(test, "/", "$/^")+"$", "-test.timeout", "2m")
-	run.Dir, run.Env = dir, append(os.Environ(), "DUNLIN_MUTANT="+m.name)
+	run.Dir, run.Env = dir, append(os.Environ(), "DUNLIN_REQUIRE=heavy", "DUNLIN_MUTANT="+m.name)
 	if out, err := run.CombinedOutput(); err == nil {
 		return "", fmt.Errorf("%s of %s passed: %s", test, pkg, out)
 	}
