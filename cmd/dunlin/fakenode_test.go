@@ -76,6 +76,8 @@ func (f *fakeCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, f.overview)
 	case strings.HasPrefix(path, "/access/"):
 		f.access(w, r)
+	case path == "/batch":
+		f.batch(w, r)
 	case path == "/buckets":
 		fmt.Fprint(w, `{"buckets":["demo"]}`)
 	case strings.HasPrefix(path, "/buckets/"):

@@ -6,34 +6,37 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
+	"io"
 	"os"
 	"path/filepath"
-	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/bulk"
 )
 
 type loadCmd struct {
 	nodes       `embed:""`
-	File        string        `arg:"" help:"File of records, or - for stdin."`
-	Bucket      string        `required:"" placeholder:"NAME" help:"Bucket to write to."`
+	First       string        `arg:"" name:"bucket" help:"Bucket to write to. Leave it out if --bucket is given."`
+	File        string        `arg:"" optional:"" help:"File of records, or - for stdin."`
+	Bucket      string        `placeholder:"NAME" help:"Bucket to write to, in place of the first argument."`
 	W           string        `name:"w" placeholder:"1..N|one|quorum|all" help:"Replicas to wait for with each write."`
 	DW          string        `name:"dw" placeholder:"0..W" help:"Of those, how many must have it on disk."`
 	Timeout     time.Duration `default:"5s" placeholder:"DURATION" help:"Time limit of one write, at most 60s."`
 	GiveUp      time.Duration `default:"2m" placeholder:"DURATION" help:"Stop when one record cannot be written for so long; resume later."`
-	Concurrency int           `default:"32" placeholder:"NUMBER" help:"Writes under way at once, 1..1024."`
+	Concurrency int           `default:"8" placeholder:"NUMBER" help:"Batches of writes under way at once, 1..1024."`
 	KeyField    string        `placeholder:"NAME" help:"The field that holds the key; alone, the whole line is the value. Default: key."`
 	ValueField  string        `placeholder:"NAME" help:"The field that holds the value. Default: value."`
 	Raw         bool          `help:"The whole line is the value."`
+	Charset     string        `placeholder:"NAME" help:"Encoding of a file that is not UTF-8 or UTF-16, such as windows-1252."`
 	State       string        `type:"path" placeholder:"FILE" help:"Where progress is kept. Default: the file's name + .dunlin-load; stdin: nowhere."`
 	Restart     bool          `help:"Begin at the first record, whatever the state says."`
 	Acked       string        `type:"path" placeholder:"FILE" help:"Append a line of JSON for each acknowledged record: key, and the node that coordinated the write."`
 	JSON        bool          `name:"json" help:"Print the summary as JSON."`
 }
 
-// Help is shown below the flags of load.
+// Help is shown below the flags of import.
 func (loadCmd) Help() string {
 	return `A record is {"key":"k","value":"v"}, with "encoding":"base64" for bytes and "content_type" where wanted. A value
 that is no string is stored as its JSON. The records stand on lines of their own (NDJSON), in a JSON array, or in a
@@ -42,7 +45,7 @@ table with the header key,value (separated by commas, semicolons or tabs). The t
 The writes are spread over all --url, or over all live members.
 
 Progress is saved every second and when interrupted; the same command goes on where it stopped. A record that is
-sent again carries the same Idempotency-Key, so that it has no second effect while its key remembers that. A load
+sent again carries the same Idempotency-Key, so it has no second effect while its key remembers the first. An import
 into another cluster or bucket begins at the first record.
 
 A key that holds the record's value already is left as it is. Where a key holds another value, the new one stays
@@ -58,7 +61,7 @@ const (
 
 // summary is the last line of a load.
 type summary struct {
-	Records   int64   `json:"records"` // of the file that are done with, earlier runs included
+	Records   int64   `json:"records"` // finished ones, earlier runs included
 	Bytes     int64   `json:"bytes"`   // of this run's values
 	Seconds   float64 `json:"seconds"`
 	Retried   int64   `json:"retried"`
@@ -69,41 +72,122 @@ type summary struct {
 	State     string  `json:"state,omitempty"`
 }
 
-// Run loads the file.
+// loader is one run of the command.
+type loader struct {
+	cmd     *loadCmd
+	s       *streams
+	im      *bulk.Import
+	size    int64 // of the input; -1: unknown
+	begun   time.Time
+	from    int64     // bytes that earlier runs have finished
+	notes   io.Writer // for messages while the progress is shown
+	refused int
+	retried atomic.Int64
+}
+
+// Run imports the file.
 func (c *loadCmd) Run(ctx context.Context, s *streams) error {
 	if err := c.check(); err != nil {
 		return err
 	}
-	l := &loader{cmd: c, s: s, begun: time.Now()}
-	if err := l.open(ctx); err != nil {
+	l := &loader{cmd: c, s: s, begun: time.Now(), size: -1, notes: s.err}
+	input := s.in
+	if c.File != "-" {
+		f, err := l.openFile()
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		input = f
+	}
+	cluster, id, err := l.connect(ctx)
+	if err != nil {
 		return err
 	}
-	done := l.state.complete()
-	if done {
-		fmt.Fprintf(s.err, "%s is loaded completely already (%d records); --restart loads it again\n", c.File, l.state.Through-l.state.Blank)
+	defer cluster.Close()
+	if l.im, err = bulk.OpenImport(l.options(input, id)); err != nil {
+		return err
 	}
-	var err error
-	if !done {
-		err = l.run(ctx)
-	}
-	if closeErr := l.close(); err == nil {
-		err = closeErr
-	}
+	err = l.run(ctx, cluster)
 	if printErr := l.report(); err == nil {
 		err = printErr
 	}
-	switch {
-	case err != nil && c.State != "" && !errors.As(err, &unreadable{}):
-		return fmt.Errorf("%w; progress is saved in %s, the same command goes on", err, c.State)
+	_, faulty := errors.AsType[bulk.InputError](err)
+	switch failed := l.im.Progress().Failed; {
+	case faulty && c.State != "":
+		return fmt.Errorf("%w; after a change of the file, use --restart", err)
+	case err != nil && c.State != "":
+		return fmt.Errorf("%w; progress is saved in %s, the same command goes on", plain(err), c.State)
 	case err != nil:
-		return err
-	case l.state.Failed > 0:
-		return fmt.Errorf("%d records were refused", l.state.Failed)
+		return plain(err)
+	case failed > 0:
+		return fmt.Errorf("%d records were refused; correct them and use --restart, which skips values that are stored", failed)
 	}
 	return nil
 }
 
-func (c *loadCmd) check() error {
+// openFile opens the input. A pipe is read like stdin: its size is unknown, and it has no state file by default.
+func (l *loader) openFile() (*os.File, error) {
+	info, err := os.Stat(l.cmd.File)
+	switch {
+	case err != nil:
+		return nil, err
+	case info.IsDir():
+		return nil, fmt.Errorf("%s is a directory; name a file in it", l.cmd.File)
+	case info.Mode().IsRegular():
+		l.size, l.cmd.State = info.Size(), cmp.Or(l.cmd.State, l.cmd.File+".dunlin-load")
+	}
+	return os.Open(l.cmd.File)
+}
+
+func (l *loader) options(input io.Reader, cluster string) bulk.ImportOptions {
+	c := l.cmd
+	return bulk.ImportOptions{
+		Source: bulk.Source{Name: c.File, KeyField: c.KeyField, ValueField: c.ValueField, Raw: c.Raw, Charset: c.Charset},
+		Input:  input, Size: l.size, Cluster: cluster, Bucket: c.Bucket, State: c.State, Restart: c.Restart, Acked: c.Acked,
+		Writer: bulk.WriterOptions{
+			W: c.W, DW: c.DW, Timeout: c.Timeout, GiveUp: c.GiveUp, Concurrency: c.Concurrency,
+			OnRetry: func(error) { l.retried.Add(1) },
+		},
+		Note: func(text string) { fmt.Fprintln(l.notes, "note: "+text) },
+		Refused: func(at string, err error) {
+			if l.refused++; l.refused < maxReported {
+				fmt.Fprintf(l.notes, "%s: %s\n", at, oneLine(err.Error()))
+			} else if l.refused == maxReported {
+				fmt.Fprintf(l.notes, "%s: %s (further ones are only counted)\n", at, oneLine(err.Error()))
+			}
+		},
+	}
+}
+
+// run writes the records that earlier runs have left, and shows the progress.
+func (l *loader) run(ctx context.Context, cluster *client.Client) error {
+	before := l.im.Progress()
+	if l.im.Complete() {
+		fmt.Fprintf(l.s.err, "%s is loaded completely already (%d records); --restart loads it again\n", l.cmd.File, before.Records)
+		return nil
+	}
+	if at := l.im.ResumesAfter(); at != "" {
+		fmt.Fprintf(l.s.err, "going on behind %s\n", at)
+	}
+	l.from = before.Offset
+	defer l.showProgress()()
+	defer context.AfterFunc(ctx, func() { fmt.Fprintln(l.notes, "interrupted, waiting for writes under way") })()
+	return l.im.Run(ctx, cluster)
+}
+
+func (c *loadCmd) check() (err error) {
+	switch {
+	case c.Bucket == "" && c.File != "":
+		c.Bucket = c.First
+	case c.Bucket != "" && c.File == "":
+		c.File = c.First
+	default:
+		return errors.New("name one bucket and one file: dunlin import BUCKET FILE, or FILE --bucket BUCKET")
+	}
+	if c.GiveUp <= 0 {
+		return fmt.Errorf("--give-up: %s is out of range; use a duration such as 2m", c.GiveUp)
+	}
 	if c.Concurrency < 1 || c.Concurrency > maxConcurrency {
 		return fmt.Errorf("--concurrency: %d is out of range; use 1..%d", c.Concurrency, maxConcurrency)
 	}
@@ -113,23 +197,18 @@ func (c *loadCmd) check() error {
 	c.Raw = c.Raw || c.KeyField != "" && c.ValueField == ""
 	c.KeyField, c.ValueField = cmp.Or(c.KeyField, "key"), cmp.Or(c.ValueField, "value")
 	if c.File != "-" {
-		path, err := filepath.Abs(c.File)
-		if err != nil {
-			return err
-		}
-		c.File, c.State = path, cmp.Or(c.State, path+".dunlin-load")
+		c.File, err = filepath.Abs(c.File)
 	}
-	return nil
+	return err
 }
 
 // report prints the summary.
 func (l *loader) report() error {
-	st := l.state
+	p := l.im.Progress()
 	sum := summary{
-		Records: st.Through + int64(len(st.Done)), Bytes: l.bytes.Load(), Seconds: time.Since(l.begun).Seconds(),
-		Retried: l.retried.Load(), Failed: st.Failed, Acked: l.acked.Load(), Unchanged: l.unchanged.Load(), Expired: l.expired.Load(), State: l.cmd.State,
+		Records: p.Records, Bytes: p.Bytes, Seconds: time.Since(l.begun).Seconds(), Retried: l.retried.Load(),
+		Failed: p.Failed, Acked: p.Acked, Unchanged: p.Unchanged, Expired: p.Expired, State: l.cmd.State,
 	}
-	sum.Records -= st.Blank
 	if l.cmd.JSON {
 		return json.NewEncoder(l.s.out).Encode(sum)
 	}
@@ -150,87 +229,4 @@ func humanBytes(n int64) string {
 		return fmt.Sprintf("%d B", n)
 	}
 	return size(n)
-}
-
-// connect returns a client that spreads writes over the nodes given, or over
-// the live members that answer here; and the id of their cluster.
-func (l *loader) connect(ctx context.Context) (*client.Client, string, error) {
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.MaxIdleConns, transport.MaxIdleConnsPerHost = 0, l.cmd.Concurrency
-	transport.Protocols = new(http.Protocols)
-	transport.Protocols.SetHTTP1(true) // as package client does
-	urls, err := l.urls(ctx)
-	if err == nil {
-		transport.TLSClientConfig, err = l.cmd.trust()
-	}
-	if err != nil {
-		return nil, "", err
-	}
-	c, err := l.cmd.client(urls, client.Options{
-		UserAgent: "dunlin-load", HTTPClient: &http.Client{Transport: transport},
-		Tries: 1 << 20, // bounded by --give-up
-		OnRetry: func(err error) {
-			if l.retried.Add(1) == 1 && l.bucket == nil {
-				fmt.Fprintf(l.s.err, "the cluster does not answer yet: %s\n", oneLine(err.Error()))
-			}
-		},
-	})
-	if err != nil {
-		return nil, "", err
-	}
-	ctx, cancel := context.WithTimeout(ctx, l.cmd.GiveUp)
-	defer cancel()
-	id, err := c.ClusterID(ctx)
-	refused, ok := errors.AsType[*client.Problem](err)
-	if ok && refused.Status == http.StatusForbidden { // a user of some buckets
-		if id, err := c.Bucket(l.cmd.Bucket).ClusterID(ctx); err == nil {
-			return c, id, nil
-		}
-	}
-	switch {
-	case ok && refused.Status >= 400 && refused.Status < 500: // a proxy that shows keys alone
-		return c, strings.Join(urls, " "), nil
-	case ctx.Err() == context.DeadlineExceeded:
-		err = fmt.Errorf("no answer within %s (--give-up): %w", l.cmd.GiveUp, err)
-	}
-	return c, id, plain(err)
-}
-
-// urls are the nodes given, or the live members that answer here.
-func (l *loader) urls(ctx context.Context) ([]string, error) {
-	if len(l.cmd.URL) > 0 {
-		return l.cmd.URL, nil
-	}
-	first, err := l.cmd.connect(ctx, client.Options{Tries: 3})
-	if err != nil {
-		return nil, err
-	}
-	defer first.Close()
-	ctx, cancel := context.WithTimeout(ctx, 2*probeTimeout)
-	defer cancel()
-	members, err := first.Members(ctx)
-	if err != nil {
-		return nil, plain(err)
-	}
-	var urls []string
-	for _, m := range members {
-		// A member's address may be of a network that this machine is not in.
-		if u := m.BaseURL(); m.Alive && u != "" && l.cmd.mayTell(u) && l.cmd.answersAt(ctx, u) {
-			urls = append(urls, u)
-		}
-	}
-	if len(urls) == 0 {
-		urls = first.Endpoints()
-	}
-	return urls, nil
-}
-
-// syncDir makes a rename in dir last.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
 }

@@ -2,27 +2,23 @@ package main
 
 import (
 	"bytes"
-	"errors"
+	"encoding/json"
 	"fmt"
 	"io"
+	"net"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
-	"pgregory.net/rapid"
+	"github.com/dunlindb/dunlin/client"
 )
-
-func stat(t *testing.T, path string) os.FileInfo {
-	t.Helper()
-	info, err := os.Stat(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return info
-}
 
 // loadFile writes n records and returns the file's path.
 func loadFile(t *testing.T, n int) string {
@@ -38,26 +34,26 @@ func loadFile(t *testing.T, n int) string {
 	return path
 }
 
-// interruptedLoad starts a load of 300 records that comes to a stand behind
-// the 100th write, ends it with sig, and lets a second one finish.
+// interruptedLoad starts a load of 1500 records that comes to a stand behind
+// the 300th write, ends it with sig, and lets a second one finish.
 func interruptedLoad(t *testing.T, sig syscall.Signal) (first, second *process, fake *fakeCluster, path string) {
 	t.Helper()
 	fake = newFakeCluster()
-	fake.stall, fake.stallAt = make(chan struct{}), 100
+	fake.stall, fake.stallAt = make(chan struct{}), 300
 	server := httptest.NewServer(fake)
 	t.Cleanup(server.Close)
-	path = loadFile(t, 300)
-	args := []string{"load", path, "--bucket", "b", "--url", server.URL, "--concurrency", "4", "--acked", path + ".acked"}
+	path = loadFile(t, 1500)
+	args := []string{"load", path, "--bucket", "b", "--url", server.URL, "--concurrency", "1", "--acked", path + ".acked"}
 	first = launch(t, nil, args...)
-	eventually(t, "100 writes", func() bool {
+	eventually(t, "300 writes", func() bool {
 		fake.mu.Lock()
 		defer fake.mu.Unlock()
-		return fake.writes >= 104
+		return fake.writes > 300
 	})
 	if sig == syscall.SIGKILL { // what is to survive must have been saved
 		eventually(t, "a saved state", func() bool {
-			st, err := readState(&loadCmd{Bucket: "b", KeyField: "key", ValueField: "value", State: path + ".dunlin-load", File: path}, stat(t, path), fake.id)
-			return err == nil && st.Through > 0
+			var st struct{ Through int }
+			return json.Unmarshal([]byte(readFile(t, path+".dunlin-load")), &st) == nil && st.Through > 0
 		})
 	}
 	_ = first.Process.Signal(sig)
@@ -83,10 +79,10 @@ func TestLoadGoesOnAfterAnInterrupt(t *testing.T) {
 	if !strings.Contains(second.output(), "going on behind line") {
 		t.Errorf("the second says: %s", second.output())
 	}
-	if fake.writes != 300 {
-		t.Errorf("%d writes for 300 records: some were written again, or never", fake.writes)
+	if fake.writes != 1500 {
+		t.Errorf("%d writes for 1500 records: some were written again, or never", fake.writes)
 	}
-	checkLoaded(t, fake, path, 300)
+	checkLoaded(t, fake, path, 1500)
 }
 
 func TestLoadGoesOnAfterAKill(t *testing.T) {
@@ -94,7 +90,7 @@ func TestLoadGoesOnAfterAKill(t *testing.T) {
 	if !strings.Contains(second.output(), "going on behind line") {
 		t.Errorf("the second says: %s", second.output())
 	}
-	checkLoaded(t, fake, path, 300)
+	checkLoaded(t, fake, path, 1500)
 }
 
 // checkLoaded checks that every record is there once, and acknowledged.
@@ -134,9 +130,9 @@ func TestLoadStopsWhenTheClusterTakesNothing(t *testing.T) {
 	server := httptest.NewServer(fake)
 	defer server.Close()
 	path := loadFile(t, 3)
-	p := launch(t, nil, "load", path, "--bucket", "b", "--url", server.URL, "--give-up", "3s")
+	p := launch(t, nil, "load", path, "--bucket", "b", "--url", server.URL, "--give-up", "1s")
 	p.exits(t, 1)
-	if out := p.output(); !strings.Contains(out, "not acknowledged within 3s (--give-up)") || !strings.Contains(out, "no quorum") || !strings.Contains(out, "the same command goes on") {
+	if out := p.output(); !strings.Contains(out, "not acknowledged within 1s (--give-up)") || !strings.Contains(out, "no quorum") || !strings.Contains(out, "the same command goes on") {
 		t.Errorf("it says: %s", out)
 	}
 	fake.mu.Lock()
@@ -149,71 +145,77 @@ func TestLoadStopsWhenTheClusterTakesNothing(t *testing.T) {
 	}
 }
 
-// However lines are done with, the state counts exactly those up to the first
-// that is not, and survives being written and read.
-func TestStateAdvancesOverWhatIsComplete(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "state")
-	rapid.Check(t, func(t *rapid.T) {
-		n := rapid.IntRange(1, 30).Draw(t, "lines")
-		order := rapid.Permutation(seq(n)).Draw(t, "order")
-		keep := rapid.IntRange(0, n).Draw(t, "done with")
-		cmd := &loadCmd{Bucket: "b", State: path}
-		st := newState(cmd, nil, "c1")
-		done := map[int64]bool{}
-		for _, line := range order[:keep] {
-			st.settle(line, settled{length: line, digest: fmt.Sprint(line)})
-			done[line] = true
+// dunlin load keeps a connection for each write under way, also where the environment has the cluster's secret. A client that
+// closed and opened connections all the time would use up the ports of the machine.
+func TestLoadKeepsItsConnections(t *testing.T) {
+	for _, secret := range []string{"", "a secret of some length"} {
+		t.Setenv("DUNLIN_SECRET", secret)
+		const writes = 160
+		var opened atomic.Int64
+		arrived, leave := make(chan struct{}), make(chan struct{})
+		node := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodGet {
+				fmt.Fprint(w, `{"cluster_id":"c"}`)
+				return
+			}
+			arrived <- struct{}{}
+			<-leave
+		}))
+		node.Config.ConnState = func(_ net.Conn, s http.ConnState) {
+			if s == http.StateNew {
+				opened.Add(1)
+			}
 		}
-		var through, offset int64
-		want := ""
-		for done[through+1] {
-			through++
-			offset += through
-			want = chain(want, fmt.Sprint(through))
-		}
-		if st.Through != through || st.Offset != offset || st.Chain != want || int64(len(st.Done)) != int64(keep)-through {
-			t.Fatalf("done with %v: through %d offset %d, %d behind", order[:keep], st.Through, st.Offset, len(st.Done))
-		}
-		if err := st.write(path); err != nil {
+		node.Start()
+		l := &loader{cmd: &loadCmd{nodes: nodes{URL: []string{node.URL}}, Concurrency: writes, GiveUp: time.Minute}, s: &streams{err: io.Discard}}
+		c, _, err := l.connect(t.Context())
+		if err != nil {
 			t.Fatal(err)
 		}
-		again, err := readState(cmd, nil, "c1")
-		if err != nil || again.Through != through || again.Chain != want || len(again.Done) != len(st.Done) || again.Source != st.Source {
-			t.Fatalf("read back: %+v, %v", again, err)
+		for range 3 {
+			var all sync.WaitGroup
+			for i := range writes {
+				all.Go(func() {
+					if _, err := c.Bucket("b").Put(t.Context(), fmt.Sprint(i), nil, client.Write{}); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			for range writes {
+				<-arrived
+			}
+			for range writes {
+				leave <- struct{}{}
+			}
+			all.Wait()
 		}
-	})
-}
-
-func seq(n int) []int64 {
-	out := make([]int64, n)
-	for i := range out {
-		out[i] = int64(i + 1)
-	}
-	return out
-}
-
-func TestLinesAreBounded(t *testing.T) {
-	long := strings.Repeat("x", maxLine+1)
-	r := newLineReader(strings.NewReader("a\r\n\n" + long + "\nlast"))
-	for _, want := range []struct {
-		text   string
-		length int64
-		err    error
-	}{{"a", 3, nil}, {"", 1, nil}, {long[:maxLine], maxLine + 2, errLongLine}, {"last", 4, nil}, {"", 0, io.EOF}} {
-		text, length, err := r.next()
-		if string(text) != want.text || length != want.length || !errors.Is(err, want.err) {
-			t.Fatalf("line %d: %.20q of %d bytes, length %d, %v", r.line, text, len(text), length, err)
+		c.Close()
+		node.Close()
+		if n := opened.Load(); n > writes+writes/4 {
+			t.Errorf("with secret %q: %d connections for %d writes at once", secret, n, writes)
 		}
 	}
 }
 
-func FuzzParse(f *testing.F) {
-	f.Add([]byte(`{"key":"k","value":"v"}`))
-	f.Add([]byte(`{"key":1,"value":"dg==","encoding":"base64"}`))
-	f.Fuzz(func(t *testing.T, text []byte) {
-		c := &loadCmd{KeyField: "key", ValueField: "value"}
-		if r, err := c.parse(text); err == nil && r.key == "" {
-			t.Fatal("a record without a key")
+// A user of one bucket sees no ring. The progress of its load belongs to the cluster all the same, whichever node it asks next time.
+func TestLoadKnowsTheClusterOfAUser(t *testing.T) {
+	for answer, want := range map[string]string{`{"cluster_id":"c"}`: "c", `{}`: ""} { // an earlier release does not say it
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/cluster/ring" {
+				w.WriteHeader(http.StatusForbidden)
+				return
+			}
+			fmt.Fprint(w, answer)
+		}))
+		l := &loader{cmd: &loadCmd{nodes: nodes{URL: []string{node.URL}, Token: "dnl_x"}, Bucket: "b", Concurrency: 1, GiveUp: time.Minute}, s: &streams{err: io.Discard}}
+		if want == "" {
+			want = node.URL
 		}
-	})
+		c, id, err := l.connect(t.Context())
+		if err != nil || id != want {
+			t.Errorf("%s: cluster %q, %v; want %q", answer, id, err, want)
+		}
+		c.Close()
+		node.Close()
+	}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/vbauerster/mpb/v8"
@@ -15,26 +16,13 @@ const (
 	leastColumns = 40 // of a terminal that a bar is drawn on
 )
 
-// position is how far the load is.
-func (l *loader) position() (offset, size, failed int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.state.Offset, l.state.Size, l.state.Failed
-}
-
-// progress shows how far the load is until the function that it returns is
-// called: a bar on a terminal, above which refused records are reported, else a
-// line every few seconds.
-func (l *loader) progress() (end func()) {
+// showProgress shows the progress until the function that it returns is called: a bar on a terminal, with messages above
+// it, and otherwise a line every few seconds.
+func (l *loader) showProgress() (end func()) {
 	if n, _ := columns(l.s.err); n >= leastColumns {
-		l.bars = mpb.New(mpb.WithOutput(l.s.err), mpb.WithWidth(48), mpb.WithRefreshRate(barPause))
-		l.notes = l.bars
 		return l.bar()
 	}
-	return every(linePause, func() {
-		offset, size, _ := l.position()
-		fmt.Fprintln(l.s.err, l.counts()+", "+l.left(offset, size))
-	})
+	return every(linePause, func() { fmt.Fprintln(l.s.err, l.status()) })
 }
 
 // every calls f once each pause until the function that it returns is called,
@@ -60,12 +48,11 @@ func every(pause time.Duration, f func()) (end func()) {
 	}
 }
 
-// counts are the numbers of this run.
-func (l *loader) counts() string {
-	_, _, failed := l.position()
-	acked := l.acked.Load()
-	rate := float64(acked) / max(time.Since(l.begun).Seconds(), 1e-3)
-	return fmt.Sprintf("%d acknowledged, %.0f/s, %d retried, %d failed", acked, rate, l.retried.Load(), failed)
+// status returns the counts of this run and an estimate of the rest.
+func (l *loader) status() string {
+	p := l.im.Progress()
+	rate := float64(p.Acked) / max(time.Since(l.begun).Seconds(), 1e-3)
+	return fmt.Sprintf("%d acknowledged, %.0f/s, %d retried, %d failed, %s", p.Acked, rate, l.retried.Load(), p.Failed, l.left(p.Offset, l.size))
 }
 
 // left is the share that is done and an estimate of the time for the rest.
@@ -73,6 +60,7 @@ func (l *loader) left(offset, size int64) string {
 	if size <= 0 {
 		return humanBytes(offset) + " read"
 	}
+	offset = min(offset, size) // decoded text may be longer than the file
 	share := float64(offset) / float64(size)
 	spent := time.Since(l.begun)
 	done := offset - l.from
@@ -84,27 +72,23 @@ func (l *loader) left(offset, size int64) string {
 }
 
 func (l *loader) bar() (end func()) {
-	offset, size, _ := l.position()
-	b := l.bars.AddBar(max(size, 0),
-		mpb.AppendDecorators(
-			decor.Any(func(decor.Statistics) string {
-				offset, size, _ := l.position()
-				return " " + l.counts() + ", " + l.left(offset, size)
-			}),
-		))
-	b.SetCurrent(offset)
-	stop := every(barPause, func() {
-		offset, size, _ := l.position()
-		if size < 0 {
-			b.SetTotal(offset+1, false)
-		}
+	bars := mpb.New(mpb.WithOutput(l.s.err), mpb.WithWidth(48), mpb.WithRefreshRate(barPause))
+	l.notes = bars
+	var status atomic.Value // the decorator must not wait for the import, which may be waiting to print a message
+	status.Store("")
+	b := bars.AddBar(0, mpb.AppendDecorators(decor.Any(func(decor.Statistics) string { return status.Load().(string) })))
+	update := func() {
+		status.Store(" " + l.status())
+		offset := l.im.Progress().Offset
+		b.SetTotal(max(l.size, offset+1), false)
 		b.SetCurrent(offset)
-	})
+	}
+	update()
+	stop := every(barPause, update)
 	return func() {
 		stop()
-		offset, _, _ := l.position()
-		b.SetTotal(offset, true)
+		update()
 		b.Abort(false)
-		l.bars.Wait()
+		bars.Wait()
 	}
 }

@@ -25,7 +25,8 @@ type cli struct {
 	Dev       devCmd       `cmd:"" help:"Run a whole cluster on this machine, each node its own process."`
 	Status    statusCmd    `cmd:"" help:"Show the members of a cluster and how they are."`
 	Kv        kvCmd        `cmd:"" help:"Read and write keys."`
-	Load      loadCmd      `cmd:"" help:"Write the records of a file (NDJSON, JSON, CSV), resumably."`
+	Import    loadCmd      `cmd:"" aliases:"load" help:"Write the records of a file (NDJSON, JSON, CSV) to a bucket, resumably."`
+	Export    exportCmd    `cmd:"" help:"Write the keys of a bucket as NDJSON or CSV."`
 	Bench     benchCmd     `cmd:"" help:"Measure rate, latency and cost of a cluster under a load."`
 	Repair    repairCmd    `cmd:"" help:"Compare all replicas of all keys and mend what differs."`
 	Torture   tortureCmd   `cmd:"" help:"Ill-treat a cluster of its own, and judge whether it keeps its promises."`

@@ -73,11 +73,8 @@ func fill(t *testing.T, b *client.Bucket, r *rand.Rand) {
 		keys = append(keys, string(randomBytes(r, 1)))
 	}
 	for _, key := range keys {
-		for i := range pick(r, 1, 1, 1, 2, 3) {
+		for range pick(r, 1, 1, 1, 2, 3) {
 			value := pick(r, randomBytes(r, 0), randomBytes(r, 1), []byte("text\r\n"), []byte("null"), []byte(`{"a":1}`), []byte("\ufffd"))
-			if i > 0 {
-				value = append(value, byte(i)) // load makes one of equal siblings
-			}
 			opt := client.Write{
 				ContentType:     pick(r, "", "text/plain", "application/json", "image/png", `text/csv; header="present"`),
 				ContentEncoding: pick(r, "", "", "gzip"),
@@ -141,24 +138,5 @@ func TestWhatIsListedCanBeLoaded(t *testing.T) {
 	}
 	if !strings.Contains(out.String(), "were there already") {
 		t.Errorf("said %s", out.String())
-	}
-}
-
-func TestValuesThatHaveExpiredAreLeftOut(t *testing.T) {
-	held, code, said := loadText(t, `{"key":"old","value":"v","expires":"2020-01-01T00:00:00Z"}
-{"key":"new","value":"v","expires":"2999-01-01T00:00:00.5Z"}
-{"key":"odd","value":"v","expires":"tomorrow"}
-`)
-	if code != 1 || len(held) != 1 || held["new"] == nil || !strings.Contains(said, `line 3: field "expires": "tomorrow" is no time`) || slices.Contains(strings.Fields(said), "1:") {
-		t.Errorf("exit code %d, %v, %s", code, held, said)
-	}
-}
-
-// In a bucket that shows the last write, the newest sibling is the value.
-func TestSiblingsAreWrittenInTheOrderOfTime(t *testing.T) {
-	r, err := (&loadCmd{KeyField: "key", ValueField: "value"}).parse([]byte(`{"key":"k","siblings":[
-		{"value":"new","modified":"2026-12-20T10:00:00.5Z"},{"value":"","deleted":true},{"value":"b2xk","encoding":"base64","modified":"2026-12-20T10:00:00Z"}]}`))
-	if err != nil || len(r.values) != 2 || string(r.values[0].bytes) != "old" || string(r.values[1].bytes) != "new" {
-		t.Errorf("%+v, %v", r, err)
 	}
 }

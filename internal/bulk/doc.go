@@ -4,4 +4,8 @@
 // A Writer sends records in batches. It keeps the order of the writes of each key, repeats failed writes under the
 // same Idempotency-Key, and holds a bounded number of bytes. It owns one goroutine for each concurrent request; Close
 // waits for them.
+//
+// An Import reads NDJSON, JSON or a table and gives the records to a Writer. It stores what the input says, or names
+// what it leaves out. Its state file counts a record only after the record has its result, so a run can be killed at any
+// time. Export writes a bucket in a form that an Import reads back byte for byte.
 package bulk

@@ -26,6 +26,10 @@ const (
 	longestPause  = 2 * time.Second
 )
 
+// confirm is a put with If-None-Match: *, to a key that holds the value. A node acknowledges it if the value was written
+// under the same Idempotency-Key, and answers 412 otherwise. Batches have no conditions, so it is sent alone.
+const confirm = "confirm"
+
 // ErrGaveUp is matched by the error of a Writer that repeated an operation for longer than WriterOptions.GiveUp.
 var ErrGaveUp = errors.New("not acknowledged")
 
@@ -97,7 +101,7 @@ func concernsRecord(op client.Op, err error) bool {
 		http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity:
 		return true
 	}
-	return p.Status == http.StatusNotFound && op.Op == "get"
+	return p.Status == http.StatusNotFound && op.Op == "get" || p.Status == http.StatusPreconditionFailed && op.Op == confirm
 }
 
 // mayPass reports whether the same request may succeed later.
@@ -118,7 +122,7 @@ func mayPass(err error) bool {
 func (w *Writer) attempt(ctx context.Context, ops []client.Op) ([]client.Result, []error) {
 	failures := make([]error, len(ops))
 	var batchErr error
-	if time.Now().Unix() >= w.noBatches.Load() && (len(ops) > 1 || lineBytes(ops[0]) <= proxyBytes) {
+	if ops[0].Op != confirm && time.Now().Unix() >= w.noBatches.Load() && (len(ops) > 1 || lineBytes(ops[0]) <= proxyBytes) {
 		var results []client.Result
 		results, batchErr = w.client.Batch(ctx, ops, client.Batch{Read: client.Read{Timeout: w.opt.Timeout}, Write: w.writeOptions()})
 		if batchErr == nil {
@@ -181,6 +185,9 @@ func (w *Writer) single(ctx context.Context, op client.Op) (r client.Result, err
 		written, err = bucket.Delete(ctx, op.Key, opt)
 	default:
 		opt.ContentType, opt.ContentEncoding = op.ContentType, op.ContentEncoding
+		if op.Op == confirm {
+			opt.IfNoneMatch = "*"
+		}
 		if !op.Expires.IsZero() {
 			opt.TTL = max(time.Until(op.Expires), time.Millisecond)
 		}

@@ -104,14 +104,24 @@ func (w *Writer) needsRead(t *task) bool {
 
 // writeStep writes the next value of each record, or passes over it.
 func (w *Writer) writeStep(batch []*task) error {
-	var tasks []*task
-	var ops []client.Op
+	var tasks, confirming []*task
+	var ops, confirms []client.Op
 	for _, t := range batch {
-		if op, needed := t.nextWrite(w.opt.Existing); needed {
+		if op, needed := t.nextWrite(w.opt.Existing); needed && op.Op == confirm {
+			confirming, confirms = append(confirming, t), append(confirms, op)
+		} else if needed {
 			tasks, ops = append(tasks, t), append(ops, op)
 		}
 		t.step++
 	}
+	if err := w.write(tasks, ops); err != nil {
+		return err
+	}
+	return w.write(confirming, confirms)
+}
+
+// write sends an operation for each task and records its result.
+func (w *Writer) write(tasks []*task, ops []client.Op) error {
 	results, err := w.send(ops)
 	for i, r := range results {
 		t := tasks[i]
@@ -121,6 +131,7 @@ func (w *Writer) writeStep(batch []*task) error {
 			if r.SiblingCount > 1 && !t.read {
 				w.mustRead.Store(true)
 			}
+		case r.Status == http.StatusPreconditionFailed: // somebody else wrote the value
 		case !expired(ops[i].Expires): // a node refuses a value that expired on the way
 			t.result.Outcome, t.result.Err = Refused, r.Problem
 		}
@@ -138,13 +149,12 @@ func (t *task) nextWrite(existing Existing) (op client.Op, needed bool) {
 	if t.result.Outcome == Refused || expired(v.Expires) {
 		return op, false
 	}
-	if existing == Keep && t.holdsOther() || existing != Replace && t.holdsNext() {
-		t.result.Outcome = max(t.result.Outcome, Unchanged)
-		return op, false
-	}
 	op.Op, op.Value, op.ContentType, op.ContentEncoding, op.Expires = "put", v.Bytes, v.ContentType, v.ContentEncoding, v.Expires
 	if existing == Replace {
 		op.Context = t.context
+	} else if kept := existing == Keep && t.holdsOther(); kept || t.holdsNext() {
+		op.Op, t.result.Outcome = confirm, max(t.result.Outcome, Unchanged)
+		return op, t.Resent && !kept
 	}
 	return op, true
 }
@@ -190,4 +200,11 @@ func expired(at time.Time) bool { return !at.IsZero() && time.Until(at) < time.M
 func digest(text []byte) string {
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:16])
+}
+
+func valueBytes(values []Value) (n int) {
+	for _, v := range values {
+		n += len(v.Bytes)
+	}
+	return n
 }

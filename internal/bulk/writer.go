@@ -35,6 +35,9 @@ type Record struct {
 	// ID names the record. The Idempotency-Keys of its writes are made from it, so a later run that sends the record
 	// under the same ID has no second effect while the key remembers the first. Empty: the Writer makes one.
 	ID string
+	// Resent says that an earlier run may have sent the record under this ID. If the key holds a value already, the
+	// Writer then repeats that run's write, to have it acknowledged. This takes a request for each such value.
+	Resent bool
 	// Done, if not nil, receives the result. Calls for different keys are concurrent. An error stops the Writer.
 	Done func(Result) error
 }

@@ -215,3 +215,16 @@ func TestWriterTellsARefusedRecordFromAFailure(t *testing.T) {
 		}
 	}
 }
+
+func TestWriterHasTheWritesOfAnEarlierRunAcknowledged(t *testing.T) {
+	c := startNode(t)
+	own, foreign := textRecord("b", "own", "a", "b"), textRecord("b", "foreign", "a")
+	own.ID = "1"
+	writeAll(t, c, WriterOptions{}, own, foreign)
+	own.Resent, foreign.Resent = true, true
+	results := writeAll(t, c, WriterOptions{Existing: AddMissing}, own, foreign)
+	wantTexts(t, c.Bucket("b"), map[string]string{"own": "a|b", "foreign": "a"})
+	if results["own"].Outcome != Stored || results["foreign"].Outcome != Unchanged {
+		t.Errorf("%+v", results)
+	}
+}

@@ -1,4 +1,4 @@
-package main
+package bulk
 
 import (
 	"bufio"
@@ -9,36 +9,33 @@ import (
 	"io"
 )
 
-// maxLine bounds a record in bytes: the largest value in base64 and then some.
+// maxLine bounds a record in bytes. It has room for the largest value in base64.
 const maxLine = 16 << 20
 
 var errLongLine = badRecord{fmt.Errorf("the line is longer than %d bytes", maxLine)}
 
-// lineReader reads lines and counts them from 1.
+// lineReader reads lines and counts them from 1. As a recordReader it reads NDJSON.
 type lineReader struct {
 	r    *bufio.Reader
-	line int64 // number of the line that next returned last
-}
-
-func newLineReader(r io.Reader) *lineReader {
-	return &lineReader{r: bufio.NewReaderSize(r, sniffed)}
+	end  byte  // of a line: '\n', or '\r' where the first line ends so
+	line int64 // number of the line that was read last
 }
 
 func (l *lineReader) at() place { return place{"line", l.line} }
 
-// next returns the next line without its end, and its length with it. A line
-// that is too long is passed over: its beginning comes with errLongLine. The
-// last line needs no end. The line is the caller's.
 func (l *lineReader) next() (line []byte, length int64, err error) {
-	long := false
+	line, length, err = l.read(maxLine)
+	line = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
+	return bytes.TrimPrefix(line, []byte(byteOrderMark)), length, err // appended files each begin with a mark
+}
+
+// read returns the next line with its end, in memory of its own. The last line needs no end. If the line has more than
+// limit bytes, read passes over it and returns its beginning with errLongLine.
+func (l *lineReader) read(limit int) (line []byte, length int64, err error) {
 	for {
-		part, err := l.r.ReadSlice('\n')
+		part, err := l.r.ReadSlice(l.end)
 		length += int64(len(part))
-		if room := maxLine - len(line); len(part) <= room {
-			line = append(line, part...)
-		} else {
-			line, long = append(line, part[:room]...), true
-		}
+		line = append(line, part[:min(len(part), limit-len(line))]...)
 		if errors.Is(err, bufio.ErrBufferFull) {
 			continue
 		}
@@ -46,17 +43,14 @@ func (l *lineReader) next() (line []byte, length int64, err error) {
 			return nil, length, err
 		}
 		l.line++
-		line = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
-		line = bytes.TrimPrefix(line, []byte(byteOrderMark)) // of files that were put together
-		if long {
+		if length > int64(limit) {
 			return line, length, errLongLine
 		}
 		return line, length, nil
 	}
 }
 
-// jsonReader reads JSON values that take any number of lines: the elements of an
-// array, or one after the other.
+// jsonReader reads JSON values with any line breaks: the elements of an array, or one value after another.
 type jsonReader struct {
 	dec    *json.Decoder
 	text   *bounded
@@ -97,7 +91,7 @@ func (j *jsonReader) next() ([]byte, int64, error) {
 	return record, length, nil
 }
 
-// end reads the end of the array, behind which nothing may follow.
+// end reads the end of the array, which must be the end of the input.
 func (j *jsonReader) end() error {
 	if _, err := j.dec.Token(); errors.Is(err, io.EOF) {
 		return fmt.Errorf("the JSON array has no end: %w", io.ErrUnexpectedEOF)
@@ -110,8 +104,7 @@ func (j *jsonReader) end() error {
 	return io.EOF
 }
 
-// bounded fails when more than left bytes are read: one record must not fill the
-// memory.
+// bounded fails after left bytes, so that one record cannot fill the memory.
 type bounded struct {
 	r    io.Reader
 	left int

@@ -1,0 +1,217 @@
+package bulk
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+	"unicode/utf8"
+)
+
+// Bounds of a record. Nodes have lower ones, which they name in their refusals.
+const (
+	maxValue    = 8 << 20 // the highest --max-value
+	maxField    = 8 << 10 // bytes of a key, or of a field that describes a value
+	maxSiblings = 1000
+)
+
+var (
+	// describing are the fields that are read beside the key and the value.
+	describing = []string{"key_encoding", "encoding", "content_type", "content_encoding", "expires", "siblings", "modified", "deleted"}
+	// ofTheWrite are fields of a listing that mean nothing to another write.
+	ofTheWrite = []string{"context", "etag", "dot", "sibling_count", "node", "acks"}
+)
+
+// fields are the members of a JSON object that an import reads.
+type fields map[string][]byte
+
+// fields picks the members out of a valid JSON object. Of other members that hold something, it leaves a note.
+func (s *source) fields(object []byte, valueField string) (fields, error) {
+	f := make(fields, 4)
+	name, named := "", false
+	for item := range items(object) {
+		if named = !named; named {
+			text, _, _ := scalarText(item) // a name that is no text matches no field
+			name = string(text)
+			continue
+		}
+		switch {
+		case s.Raw && name != s.KeyField && name != "key_encoding":
+		case name == s.KeyField || name == valueField || slices.Contains(describing, name):
+			if f[name] != nil {
+				return nil, fmt.Errorf("field %q is there twice", name)
+			}
+			f[name] = item
+		case !s.noted[name] && !slices.Contains(ofTheWrite, name) && string(item) != `""` && string(item) != "null":
+			s.note(shorten(name), "%q is not stored; --raw stores whole records", shorten(name))
+		}
+	}
+	return f, nil
+}
+
+// parse returns the key and the values of a record. They may share memory with text.
+func (s *source) parse(text []byte) (r Record, err error) {
+	if !json.Valid(text) {
+		return r, fmt.Errorf("no JSON object: %w", json.Unmarshal(text, new(json.RawMessage)))
+	}
+	if bytes.TrimSpace(text)[0] != '{' {
+		return r, fmt.Errorf("no JSON object, but %q", shorten(text))
+	}
+	f, err := s.fields(text, s.ValueField)
+	if err != nil {
+		return r, err
+	}
+	if r.Key, err = f.key(s.KeyField); err != nil {
+		return r, err
+	}
+	switch {
+	case s.Raw && !utf8.Valid(text):
+		err = notUTF8(text)
+	case s.Raw:
+		r.Values = []Value{{Bytes: text, ContentType: "application/json"}}
+	case f["siblings"] != nil && f[s.ValueField] == nil:
+		r.Values, err = s.siblings(f["siblings"])
+	default:
+		r.Values = make([]Value, 1)
+		r.Values[0], err = f.value(s.ValueField)
+	}
+	for _, v := range r.Values {
+		if len(v.Bytes) > maxValue {
+			return Record{}, fmt.Errorf("the value has %d bytes; no node takes more than %d", len(v.Bytes), maxValue)
+		}
+	}
+	return r, err
+}
+
+func (f fields) key(name string) (string, error) {
+	key, isString, err := scalarText(f[name])
+	if err != nil {
+		return "", fmt.Errorf("field %q: %w", name, err)
+	}
+	if !isString && string(key) == "null" {
+		key = nil
+	}
+	switch key, _, err = f.decode(name, key, "key_encoding"); {
+	case err != nil:
+		return "", err
+	case len(key) == 0:
+		return "", fmt.Errorf("field %q holds no key", name)
+	case len(key) > maxField:
+		return "", fmt.Errorf("field %q has %d bytes, too many for a key", name, len(key))
+	}
+	return string(key), nil
+}
+
+// siblings reads a list of values, and returns the live ones with the newest last.
+func (s *source) siblings(list []byte) ([]Value, error) {
+	type sibling struct {
+		Value
+		modified time.Time
+	}
+	var live []sibling
+	n := 0
+	for item := range items(list) {
+		if n++; n > maxSiblings || list[0] != '[' || item[0] != '{' {
+			return nil, fmt.Errorf(`field "siblings" must be a list of at most %d objects`, maxSiblings)
+		}
+		f, err := s.fields(item, "value")
+		if err == nil && string(f["deleted"]) != "true" {
+			var v sibling
+			modified, _ := f.text("modified")
+			v.modified, _ = time.Parse(time.RFC3339Nano, modified) // only for the order
+			v.Value, err = f.value("value")
+			live = append(live, v)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("sibling %d: %w", n, err)
+		}
+	}
+	if n == 0 {
+		return nil, errors.New(`field "siblings" holds no value`)
+	}
+	slices.SortStableFunc(live, func(x, y sibling) int { return x.modified.Compare(y.modified) })
+	values := make([]Value, len(live))
+	for i, v := range live {
+		values[i] = v.Value
+	}
+	return values, nil
+}
+
+// value reads a value and the optional fields that describe it.
+func (f fields) value(name string) (v Value, err error) {
+	raw, ok := f[name]
+	if !ok {
+		return v, fmt.Errorf("field %q is missing", name)
+	}
+	text, isString, err := scalarText(raw)
+	if err != nil {
+		return v, fmt.Errorf("field %q: %w", name, err)
+	}
+	var binary bool
+	switch v.Bytes, binary, err = f.decode(name, text, "encoding"); {
+	case err != nil:
+		return v, err
+	case binary:
+		v.ContentType = "application/octet-stream"
+	case isString:
+		v.ContentType = "text/plain; charset=utf-8"
+	default:
+		v.ContentType = "application/json"
+	}
+	err = f.describe(&v)
+	return v, err
+}
+
+// describe applies the optional fields content_type, content_encoding and expires.
+func (f fields) describe(v *Value) error {
+	given, err := f.text("content_type")
+	if err != nil {
+		return err
+	}
+	if given != "" {
+		v.ContentType = given
+	}
+	if v.ContentEncoding, err = f.text("content_encoding"); err != nil {
+		return err
+	}
+	expires, err := f.text("expires")
+	if err != nil || expires == "" {
+		return err
+	}
+	if v.Expires, err = time.Parse(time.RFC3339Nano, expires); err != nil {
+		return fmt.Errorf("field \"expires\": %q is no time such as 2026-12-21T10:40:12Z", shorten(expires))
+	}
+	return nil
+}
+
+// decode returns the bytes of the field name, whose encoding is in the field encodingField.
+func (f fields) decode(name string, text []byte, encodingField string) (b []byte, binary bool, err error) {
+	switch encoding, err := f.text(encodingField); {
+	case err != nil:
+		return nil, false, err
+	case encoding == "" || encoding == "utf-8":
+		return text, false, nil
+	case encoding != "base64":
+		return nil, false, fmt.Errorf("%s %q is unknown; use utf-8 or base64", encodingField, shorten(encoding))
+	}
+	if b, err = base64.StdEncoding.AppendDecode(nil, unguard(text)); err != nil {
+		return nil, false, fmt.Errorf("field %q is not base64: %w", name, err)
+	}
+	return b, true, nil
+}
+
+// text returns an optional field, or "" if it is absent or null.
+func (f fields) text(name string) (string, error) {
+	raw := f[name]
+	if string(raw) == "null" {
+		return "", nil
+	}
+	text, _, err := scalarText(raw)
+	if err != nil || len(text) > maxField {
+		return "", fmt.Errorf("field %q is no short text", name)
+	}
+	return string(text), nil
+}
