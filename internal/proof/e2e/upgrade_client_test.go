@@ -17,6 +17,7 @@ type regular struct {
 	session, context string
 	first            string // a context from before all upgrades
 	writes           int
+	rereadAt         *process // the next visit first gets a new context from this node
 }
 
 const regularKey = "/kv/regular/visits"
@@ -57,6 +58,9 @@ func (r *regular) write(t *testing.T, p *process) {
 // visit reads and writes through each running node, with the context and the session from the node before it.
 func (r *regular) visit(t *testing.T, nodes []*process) {
 	t.Helper()
+	if r.rereadAt != nil {
+		r.context, r.rereadAt = want(t, 200, "GET", r.rereadAt.url(regularKey), "", r.headers()...).context(), nil
+	}
 	for _, p := range nodes {
 		if p.Process == nil {
 			continue

@@ -56,6 +56,9 @@ func rollingUpgrade(t *testing.T, commit string) {
 	u.replace(f.nodes[1], binary)
 	u.replace(f.nodes[2], binary)
 	u.awaitOlder(0)
+	if u.regular != nil {
+		u.regular.rereadAt = f.nodes[1] // the release cannot read the packed context that the client holds
+	}
 	u.replace(f.nodes[0], older)
 	u.awaitOlder(1)
 	u.leave(f.nodes[3], f.nodes[0])
