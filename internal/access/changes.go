@@ -90,8 +90,9 @@ func (r *Registry) AddToken(ctx context.Context, user string, life time.Duration
 			return u, ErrNoUser
 		}
 		now := r.deps.Now()
-		if u = u.forget(now); len(u.tokens) >= MaxTokens {
-			return u, fmt.Errorf("%w tokens: %d, at most %d; to make room, revoke all tokens of the user, or give them an expiry", ErrTooMany, len(u.tokens), MaxTokens)
+		u = u.forget(now).compact()
+		if err := u.roomForToken(now, life); err != nil {
+			return u, err
 		}
 		t := token{Hash: sha256.Sum256([]byte(credential)), User: u.made, Made: r.stamp(u)}
 		if life > 0 {

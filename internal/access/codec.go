@@ -15,7 +15,7 @@ import (
 const (
 	recordVersion = 1
 	maxStamp      = 1 << 62 // so that a stamp can always be counted up
-	maxTokens     = 5000    // of a user; each side of a cut may have made MaxTokens
+	maxTokens     = 5000    // of a user; each side of a cut may have made maxRemembered
 )
 
 // grantFields is an array in the format, as token is.
@@ -27,8 +27,8 @@ type grantFields struct {
 // fields are in the order in which they are stored and sent.
 func (r *record) fields(grants *[]grantFields) []any {
 	return []any{
-		recordVersion, wire.Max(spread.MaxName, &r.name), wire.Max(maxStamp, &r.deleted), wire.Max(maxStamp, &r.revoked),
-		wire.Max(maxStamp, &r.made), wire.Max(maxStamp, &r.changed.Stamp), &r.changed.Node, grants, wire.Max(maxTokens, &r.tokens),
+		recordVersion, wire.Max(spread.MaxName, &r.name), &r.deleted, &r.revoked,
+		&r.made, &r.changed.Stamp, &r.changed.Node, grants, wire.Max(maxTokens, &r.tokens),
 	}
 }
 
@@ -69,6 +69,9 @@ func (r record) check() error {
 	if !slices.IsSortedFunc(r.grants, compareGrants) {
 		return fmt.Errorf("the grants of %s are out of order", r.name)
 	}
+	if r.newest() > maxStamp {
+		return fmt.Errorf("%s has a stamp above %d", r.name, uint64(maxStamp))
+	}
 	lives := r.made > r.deleted && r.changed.Stamp >= r.made && !r.changed.Node.IsZero()
 	if gone := r.made == 0 && r.changed == (spread.Version{}) && len(r.grants)+len(r.tokens) == 0; !lives && !gone {
 		return fmt.Errorf("%s neither lives nor is deleted", r.name)
@@ -77,7 +80,7 @@ func (r record) check() error {
 		if i > 0 && bytes.Compare(r.tokens[i-1].Hash[:], t.Hash[:]) >= 0 {
 			return fmt.Errorf("the tokens of %s are out of order", r.name)
 		}
-		if t.User <= r.deleted || t.User > r.made || t.Made <= r.revoked || t.Made > maxStamp || t.Expires < 0 {
+		if t.User <= r.deleted || t.User > r.made || t.Made <= r.revoked || t.Expires < 0 {
 			return fmt.Errorf("%s has a token that no user has", r.name)
 		}
 	}

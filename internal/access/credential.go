@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -30,6 +31,16 @@ func idOf(hash [sha256.Size]byte) string { return hex.EncodeToString(hash[:6]) }
 // OperatorCredential returns a credential that has every right for five minutes. It is made of the cluster's secret.
 func OperatorCredential(secret string, now time.Time) string {
 	return operatorPrefix + sign(operatorKey(secret), strconv.FormatInt(now.Unix(), 10))
+}
+
+// secretForms returns a secret with and without a line end. A variable that was filled from a file keeps the line end, and
+// --secret-file drops it. The operator is admitted either way.
+func secretForms(secret string) []string {
+	bare := strings.TrimRight(secret, "\r\n")
+	if bare == "" {
+		return []string{secret}
+	}
+	return []string{secret, bare, bare + "\n", bare + "\r\n", bare + "\r"}
 }
 
 // operatorKey is not the secret itself, so that no other message between nodes can pass for a credential.
@@ -57,9 +68,9 @@ func checkOperator(keys [][]byte, signed string, now time.Time) error {
 		seconds, err := strconv.ParseInt(issued, 10, 64)
 		// The clock of the operator's machine may be ahead. A credential from the far future would be good for long.
 		if err != nil || now.Sub(time.Unix(seconds, 0)).Abs() > operatorLife {
-			return ErrExpired
+			return fmt.Errorf("%w: a credential of the operator is valid for %.0f minutes; make a new one, and check the clocks of both machines", ErrExpired, operatorLife.Minutes())
 		}
 		return nil
 	}
-	return ErrUnknown
+	return fmt.Errorf("%w: the credential of the operator was not made with the secret of this cluster", ErrUnknown)
 }

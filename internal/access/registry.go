@@ -1,7 +1,6 @@
 package access
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -21,7 +20,7 @@ import (
 const (
 	MaxUsers  = 10_000
 	MaxGrants = 100 // of a user
-	MaxTokens = 100 // of a user, without those that expired an hour ago; a revoked one counts until then
+	MaxTokens = 100 // of a user, that are neither revoked nor expired
 	// MaxNames is how many names users may have, or may have had: a deleted user leaves a few bytes for ever.
 	MaxNames = 50_000
 )
@@ -78,7 +77,9 @@ func New(d Deps) (*Registry, error) {
 	}
 	r := &Registry{deps: d}
 	for _, secret := range d.Secrets {
-		r.keys = append(r.keys, operatorKey(secret))
+		for _, form := range secretForms(secret) {
+			r.keys = append(r.keys, operatorKey(form))
+		}
 	}
 	var err error
 	r.Table, err = spread.New(spread.Deps{
@@ -170,7 +171,7 @@ func (r *Registry) Users() (out []User) {
 			continue
 		}
 		shown := User{Name: name, Grants: u.grants}
-		for _, t := range slices.SortedFunc(slices.Values(u.tokens), func(a, b token) int { return cmp.Compare(a.Made, b.Made) }) {
+		for _, t := range u.tokensByAge() {
 			token := Token{ID: idOf(t.Hash), Made: t.Made.Time(), Revoked: t.Revoked}
 			if t.Expires != 0 {
 				token.Expires = time.UnixMilli(t.Expires).UTC()

@@ -97,6 +97,8 @@ func TestIdentify(t *testing.T) {
 	n.judges(short, nil)
 	n.judges(revoked, ErrRevoked)
 	n.judges(operator, nil)
+	n.judges(OperatorCredential("second secret\n", now), nil)
+	n.judges(OperatorCredential("first secret\r\n", now), nil)
 	n.judges(strings.ToLower(good), ErrUnknown)
 	n.judges("", ErrUnknown)
 	n.judges(OperatorCredential("another secret", now), ErrUnknown)
@@ -240,18 +242,17 @@ func TestSlowClock(t *testing.T) {
 	}
 }
 
-// Expired tokens make room an hour later, on all nodes.
+// Expired tokens are forgotten an hour later, on all nodes.
 func TestExpiredTokensAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 2)
 		for range MaxTokens {
 			w.node(1).add("ci", time.Minute)
 		}
-		time.Sleep(time.Hour)
 		if _, _, err := w.node(1).AddToken(t.Context(), "ci", time.Minute); !errors.Is(err, ErrTooMany) {
 			t.Errorf("token %d: %v", MaxTokens+1, err)
 		}
-		time.Sleep(time.Hour)
+		time.Sleep(2 * time.Hour)
 		w.node(1).add("ci", time.Minute)
 		if there := len(w.node(2).Users()[0].Tokens); there != 1 {
 			t.Errorf("%d tokens at the other node", there)
