@@ -1,5 +1,5 @@
-// Package certs makes certificates for HTTPS, and reads those of a node again when their files change. It knows nothing of HTTP.
-// It owns no goroutine: a node runs [Server.Watch].
+// Package certs makes certificates for HTTPS, reads PEM files, and reloads those of a node when they change. It knows nothing of
+// HTTP. It owns no goroutine: a node runs [Server.Watch].
 package certs
 
 import (
@@ -29,7 +29,7 @@ const (
 type Authority struct {
 	dir  string
 	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
+	key  crypto.Signer
 }
 
 // OpenAuthority returns the authority of a directory, and makes both if they do not exist.
@@ -39,39 +39,59 @@ func OpenAuthority(dir string) (*Authority, error) {
 	}
 	a := &Authority{dir: dir}
 	certPath, keyPath := filepath.Join(dir, "ca.crt"), filepath.Join(dir, "ca.key")
-	text, err := os.ReadFile(certPath)
-	made := errors.Is(err, os.ErrNotExist)
-	if !made {
-		if _, missing := os.Stat(keyPath); err != nil || missing != nil {
-			return nil, errors.Join(err, missing)
+	cert, err := readCertificate(certPath)
+	missing := errors.Is(err, os.ErrNotExist)
+	if !missing {
+		if err != nil {
+			return nil, err
+		}
+		if _, err := os.Stat(keyPath); err != nil {
+			return nil, fmt.Errorf("%w; certificates are signed with this key, so put it beside %s, or run the command where it is", err, certPath)
 		}
 	}
 	if a.key, err = keyIn(keyPath); err != nil {
 		return nil, err
 	}
-	if made {
+	if missing {
 		a.cert = template("Dunlin cluster", authorityLife) // signs itself
 		a.cert.IsCA, a.cert.MaxPathLenZero, a.cert.BasicConstraintsValid, a.cert.KeyUsage = true, true, true, x509.KeyUsageCertSign
-		if text, err = a.sign(certPath, a.cert, a.key); err != nil {
+		if cert, err = a.sign(certPath, a.cert, a.key); err != nil {
 			return nil, err
 		}
 	}
-	block, _ := pem.Decode(text)
-	if block == nil {
-		return nil, fmt.Errorf("%s has no certificate", certPath)
-	}
-	if a.cert, err = x509.ParseCertificate(block.Bytes); err != nil {
-		return nil, fmt.Errorf("%s: %w", certPath, err)
-	}
-	if !a.key.PublicKey.Equal(a.cert.PublicKey) {
+	a.cert = cert
+	switch {
+	case !isKeyOf(a.key, cert):
 		return nil, fmt.Errorf("%s is not the key of %s", keyPath, certPath)
+	case cert.Version == 3 && !cert.IsCA:
+		return nil, fmt.Errorf("%s is not the certificate of an authority, and clients would refuse what it signs; %s", certPath, a.renewal())
+	case time.Now().After(cert.NotAfter):
+		return nil, fmt.Errorf("%s expired on %s; %s", certPath, cert.NotAfter.Format(time.DateOnly), a.renewal())
 	}
 	return a, nil
 }
 
-// Node makes node.crt, and node.key if it does not exist, for nodes that clients reach by these names and IP addresses.
+// renewal is the advice for an authority that ends. Its key stays, so the certificates that it has signed stay valid.
+func (a *Authority) renewal() string {
+	return fmt.Sprintf("to renew the authority, delete %s, run this command again, and give the new file to all clients", filepath.Join(a.dir, "ca.crt"))
+}
+
+// Warning is not empty if the authority ends so soon that it shortens the life of new certificates.
+func (a *Authority) Warning() string {
+	if time.Until(a.cert.NotAfter) >= leafLife {
+		return ""
+	}
+	return fmt.Sprintf("the certificate ends with its authority on %s; %s", a.cert.NotAfter.Format(time.DateOnly), a.renewal())
+}
+
+// Node makes node.crt, and node.key if it does not exist, for nodes that clients reach by these hosts. See ParseHosts for their forms.
 func (a *Authority) Node(hosts []string) error {
-	t := template(hosts[0], leafLife)
+	hosts, err := ParseHosts(hosts)
+	if err != nil {
+		return err
+	}
+	const maxCommonName = 64 // by RFC 5280; clients do not compare it with the host
+	t := template(hosts[0][:min(len(hosts[0]), maxCommonName)], leafLife)
 	t.KeyUsage, t.ExtKeyUsage = x509.KeyUsageDigitalSignature, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	for _, h := range hosts {
 		if ip := net.ParseIP(h); ip != nil {
@@ -81,6 +101,26 @@ func (a *Authority) Node(hosts []string) error {
 		}
 	}
 	return a.issue("node", t)
+}
+
+// CopyForNodes copies the files that a node needs to another directory. These are all but ca.key and the files of clients.
+func (a *Authority) CopyForNodes(dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	for _, f := range []struct {
+		name string
+		mode os.FileMode
+	}{{"ca.crt", 0o644}, {"secret", 0o600}, {"node.key", 0o600}, {"node.crt", 0o644}} {
+		text, err := os.ReadFile(filepath.Join(a.dir, f.name))
+		if err != nil {
+			return err
+		}
+		if err := replace(filepath.Join(dir, f.name), text, f.mode); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Client makes the certificate of a user, and its key if it does not exist. Their files have the user's name.
@@ -101,22 +141,27 @@ func (a *Authority) issue(name string, template *x509.Certificate) error {
 	if err != nil {
 		return err
 	}
+	if template.NotAfter.After(a.cert.NotAfter) { // clients refuse it from then on, and a node reports only the end of its own files
+		template.NotAfter = a.cert.NotAfter
+	}
 	_, err = a.sign(filepath.Join(a.dir, name+".crt"), template, key)
 	return err
 }
 
-func (a *Authority) sign(path string, template *x509.Certificate, key crypto.Signer) ([]byte, error) {
+func (a *Authority) sign(path string, template *x509.Certificate, key crypto.Signer) (*x509.Certificate, error) {
 	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, key.Public(), a.key)
 	if err != nil {
 		return nil, err
 	}
-	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-	return text, replace(path, text, 0o644)
+	if err := replace(path, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o644); err != nil {
+		return nil, err
+	}
+	return x509.ParseCertificate(der)
 }
 
 // keyIn reads a private key, or makes one if the file does not exist.
-func keyIn(path string) (*ecdsa.PrivateKey, error) {
-	text, err := os.ReadFile(path)
+func keyIn(path string) (crypto.Signer, error) {
+	f, err := readFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 		if err != nil {
@@ -131,19 +176,7 @@ func keyIn(path string) (*ecdsa.PrivateKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	block, _ := pem.Decode(text)
-	if block == nil {
-		return nil, fmt.Errorf("%s has no key", path)
-	}
-	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	key, ours := parsed.(*ecdsa.PrivateKey)
-	if !ours {
-		return nil, fmt.Errorf("%s was not made by this program: it is no ECDSA key", path)
-	}
-	return key, nil
+	return f.key()
 }
 
 // MakeSecret writes a random secret for the nodes of a cluster, unless the file exists.

@@ -291,7 +291,7 @@ func TestFilesThatCannotBeServed(t *testing.T) {
 		want  string
 	}{
 		"no file":                {Files{Cert: file("none"), Key: file("node.key")}, "none: no such file"},
-		"another key":            {Files{Cert: file("node.crt"), Key: file("ca.key")}, "private key does not match"},
+		"another key":            {Files{Cert: file("node.crt"), Key: file("ca.key")}, "ca.key is not the key of"},
 		"a key as certificate":   {Files{Cert: file("node.key"), Key: file("node.key")}, "node.key"},
 		"a key as the authority": {Files{Cert: file("node.crt"), Key: file("node.key"), ClientCA: file("ca.key")}, "ca.key has no certificate"},
 	} {

@@ -4,10 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
-	"fmt"
 	"log/slog"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,7 +34,7 @@ type pair struct {
 	expires time.Time
 }
 
-// NewServer reads the files.
+// NewServer reads the files. An error wraps a *FileError.
 func NewServer(files Files, log *slog.Logger) (*Server, error) {
 	s := &Server{files: files, log: log}
 	texts, err := files.read()
@@ -49,7 +46,7 @@ func NewServer(files Files, log *slog.Logger) (*Server, error) {
 		return nil, err
 	}
 	s.use(p)
-	s.seen = bytes.Join(texts, nil)
+	s.seen = joined(texts)
 	return s, nil
 }
 
@@ -80,7 +77,7 @@ func (s *Server) Look() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	texts, err := s.files.read()
-	found := bytes.Join(texts, nil)
+	found := joined(texts)
 	if err != nil {
 		found = []byte(err.Error())
 	}
@@ -108,30 +105,35 @@ func (s *Server) use(p *pair) {
 	s.log.Info("clients get this certificate", "op", "tls", "expires", p.expires)
 }
 
-func (f Files) read() (texts [][]byte, err error) {
-	for _, path := range []string{f.Cert, f.Key, f.ClientCA} {
-		var text []byte
-		if path != "" {
-			if text, err = os.ReadFile(path); err != nil {
-				return nil, err
-			}
+// read returns certificate, key and the clients' authorities, in this order.
+func (f Files) read() ([]file, error) {
+	texts := make([]file, 3)
+	for i, path := range []string{f.Cert, f.Key, f.ClientCA} {
+		if path == "" {
+			continue
 		}
-		texts = append(texts, text)
+		var err error
+		if texts[i], err = readFile(path); err != nil {
+			return nil, err
+		}
 	}
 	return texts, nil
 }
 
-func (f Files) parse(texts [][]byte) (*pair, error) {
-	cert, err := tls.X509KeyPair(texts[0], texts[1])
-	if err != nil {
-		return nil, fmt.Errorf("%s with %s: %w", f.Cert, f.Key, err)
+func joined(texts []file) (all []byte) {
+	for _, f := range texts {
+		all = append(all, f.text...)
 	}
-	p := &pair{config: &tls.Config{Certificates: []tls.Certificate{cert}, NextProtos: []string{"h2", "http/1.1"}}, expires: cert.Leaf.NotAfter}
-	for _, der := range cert.Certificate[1:] {
-		c, err := x509.ParseCertificate(der)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", f.Cert, err)
-		}
+	return all
+}
+
+func (f Files) parse(texts []file) (*pair, error) {
+	cert, chain, err := keyPair(texts[0], texts[1])
+	if err != nil {
+		return nil, err
+	}
+	p := &pair{config: &tls.Config{Certificates: []tls.Certificate{*cert}, NextProtos: []string{"h2", "http/1.1"}}, expires: cert.Leaf.NotAfter}
+	for _, c := range chain {
 		if c.NotAfter.Before(p.expires) {
 			p.expires = c.NotAfter
 		}
@@ -139,9 +141,8 @@ func (f Files) parse(texts [][]byte) (*pair, error) {
 	if f.ClientCA == "" {
 		return p, nil
 	}
-	p.config.ClientCAs = x509.NewCertPool()
-	if !p.config.ClientCAs.AppendCertsFromPEM(texts[2]) {
-		return nil, fmt.Errorf("%s has no certificate", f.ClientCA)
+	if p.config.ClientCAs, err = texts[2].pool(); err != nil {
+		return nil, err
 	}
 	p.config.ClientAuth = tls.VerifyClientCertIfGiven
 	// A resumed session would skip the check against the authorities of today.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"net"
@@ -28,13 +29,25 @@ func (n *Node) listenTLS(ctx context.Context) (err error) {
 	}
 	files := certs.Files{Cert: n.cfg.TLSCert, Key: n.cfg.TLSKey, ClientCA: n.cfg.TLSClientCA}
 	if n.secured.certs, err = certs.NewServer(files, n.log); err != nil {
-		return config.Problem("tls-cert", err)
+		return config.Problem(settingOf(files, err), err)
 	}
 	if n.secured.listener, err = listenForClients(ctx, n.cfg.HTTPS); err != nil {
 		return config.Problem("https", fmt.Errorf("cannot listen on %s: %w", n.cfg.HTTPS, err))
 	}
 	n.onStop(func() { _ = n.secured.listener.Close() })
 	return nil
+}
+
+// settingOf returns the flag of the file that an error is about.
+func settingOf(files certs.Files, err error) string {
+	e, ok := errors.AsType[*certs.FileError](err)
+	switch {
+	case !ok || e.Path == files.Cert:
+		return "tls-cert"
+	case e.Path == files.Key:
+		return "tls-key"
+	}
+	return "tls-client-ca"
 }
 
 func (n *Node) certificateLeft() float64 {
