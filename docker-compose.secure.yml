@@ -36,31 +36,33 @@ services:
     image: dunlin:latest
     build: .
     pull_policy: never
-    command: [cert, /data, --hosts, "localhost,127.0.0.1,n1,n2,n3"]
+    command: [cert, /data, --node-dir, /keys, --hosts, "localhost,127.0.0.1,n1,n2,n3"]
     network_mode: none
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
     healthcheck: {disable: true}
-    volumes: ["keys:/data"]
+    volumes: ["keys:/data", "node-keys:/keys"]
   n1:
     <<: *node
     environment: {<<: *settings, DUNLIN_NAME: n1, DUNLIN_ADVERTISE: n1}
     ports: ["127.0.0.1:${DUNLIN_PORT_PREFIX:-800}1:8443"]
-    volumes: ["secure-n1:/data", "keys:/keys:ro"]
+    volumes: ["secure-n1:/data", "node-keys:/keys:ro"]
   n2:
     <<: *node
     environment: {<<: *settings, DUNLIN_NAME: n2, DUNLIN_ADVERTISE: n2}
     ports: ["127.0.0.1:${DUNLIN_PORT_PREFIX:-800}2:8443"]
-    volumes: ["secure-n2:/data", "keys:/keys:ro"]
+    volumes: ["secure-n2:/data", "node-keys:/keys:ro"]
   n3:
     <<: *node
     environment: {<<: *settings, DUNLIN_NAME: n3, DUNLIN_ADVERTISE: n3}
     ports: ["127.0.0.1:${DUNLIN_PORT_PREFIX:-800}3:8443"]
-    volumes: ["secure-n3:/data", "keys:/keys:ro"]
+    volumes: ["secure-n3:/data", "node-keys:/keys:ro"]
 
 volumes:
+  # With ca.key, which no node may read.
   keys: {}
+  node-keys: {}
   # Not those of docker-compose.yml, which is the same project in the same directory.
   secure-n1: {}
   secure-n2: {}

@@ -24,6 +24,9 @@ func secureStory(t *testing.T, composer []string) {
 	if _, err := docker(t, time.Minute, "docker", "cp", n1+":/keys/ca.crt", ca); err != nil {
 		t.Fatal(err)
 	}
+	if _, err := docker(t, time.Minute, "docker", "cp", n1+":/keys/ca.key", t.TempDir()); err == nil {
+		t.Error("a node can read the key of the authority")
+	}
 	ask := func(want string, port string, args ...string) {
 		t.Helper()
 		args = append([]string{"-sS", "--max-time", "20", "--cacert", ca, "-w", "%{http_code}", "https://127.0.0.1:" + port + "/kv/demo/greeting"}, args...)
