@@ -21,9 +21,8 @@ func (n *Node) serveProfiles(ctx context.Context) error {
 	if err != nil {
 		return config.Problem("pprof", fmt.Errorf("cannot listen on %s: %w", n.cfg.Pprof, err))
 	}
-	routes := http.NewServeMux()
+	routes := http.NewServeMux() // without pprof.Cmdline, because flags may have secrets
 	routes.HandleFunc("/debug/pprof/", pprof.Index)
-	routes.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
 	routes.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	routes.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 	routes.HandleFunc("/debug/pprof/trace", pprof.Trace)

@@ -33,6 +33,13 @@ func TestProfilesAreServedOnlyWhereAskedFor(t *testing.T) {
 	if code, text := body(c.Pprof); code != http.StatusOK || !strings.Contains(text, "goroutine profile") {
 		t.Errorf("on its own address: %d %.100s", code, text)
 	}
+	res, err := http.Get("http://" + c.Pprof + "/debug/pprof/cmdline")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if res.Body.Close(); res.StatusCode != http.StatusNotFound {
+		t.Errorf("the command line, which may have secrets: %d", res.StatusCode)
+	}
 	if code, _ := body(c.HTTP); code != http.StatusNotFound {
 		t.Errorf("where clients are answered: %d", code)
 	}
