@@ -95,6 +95,7 @@ func run(ctx context.Context, args []string, io *streams) int {
 		kong.Vars{"hostname": config.Hostname()},
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 110}),
 		kong.ValueFormatter(describe),
+		kong.PostBuild(normalizeSettings),
 		kong.BindTo(ctx, (*context.Context)(nil)),
 		kong.Bind(io),
 		kong.Writers(io.out, io.err),
@@ -107,7 +108,7 @@ func run(ctx context.Context, args []string, io *streams) int {
 	}
 	call, err := parser.Parse(args)
 	if err != nil {
-		return fail(io, aboutDashes(args, err))
+		return fail(io, aboutDashes(args, c.Serve.lines.locate(err)))
 	}
 	return fail(io, call.Run())
 }

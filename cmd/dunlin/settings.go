@@ -7,12 +7,8 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"slices"
-	"strings"
 	"syscall"
 	"time"
-
-	"github.com/alecthomas/kong"
 
 	"github.com/dunlindb/dunlin/internal/config"
 )
@@ -25,6 +21,8 @@ type serveCmd struct {
 	File     settingsFile  `name:"config" env:"DUNLIN_CONFIG" placeholder:"FILE" help:"YAML file with settings, keys as the flags without dashes. A flag beats a variable beats the file."`
 
 	StopWithStdin bool `hidden:"" help:"Stop when stdin ends. For a parent process that must not leave nodes behind."`
+
+	lines fileLines
 }
 
 // Help is shown below the flags of serve.
@@ -41,7 +39,7 @@ func (c *serveCmd) Run(ctx context.Context, s *streams) error {
 	// A node outlives the terminal that it was started in, and the reader of its log.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
 	log := logger(c.Settings, s.err)
-	err := c.run(ctx, s, log)
+	err := c.lines.locate(c.run(ctx, s, log))
 	if err != nil && c.Settings.LogFormat == "json" { // a line like the others, for programs that read the log
 		log.Error("this node ends", "node", c.Settings.Name, "err", err)
 		return &exitCode{code: 1}
@@ -50,8 +48,11 @@ func (c *serveCmd) Run(ctx context.Context, s *streams) error {
 }
 
 func (c *serveCmd) run(ctx context.Context, s *streams, log *slog.Logger) error {
-	cfg := c.Settings
-	if err := cfg.Validate(); err != nil {
+	if err := c.Settings.Validate(); err != nil {
+		return err
+	}
+	cfg, err := c.Settings.WithSecret()
+	if err != nil {
 		return err
 	}
 	own := log.With("node", cfg.Name)
@@ -62,6 +63,9 @@ func (c *serveCmd) run(ctx context.Context, s *streams, log *slog.Logger) error 
 	own.Info("records used lately are kept in memory", "op", "memory", "bytes", int64(cfg.Cache.Bytes))
 	for _, name := range strangeVariables(os.Environ()) {
 		own.Warn("environment variable is no setting; see dunlin serve --help", "variable", name)
+	}
+	for _, flag := range cfg.PaddedSecrets() {
+		own.Warn("a space, line end or byte-order mark at the edge of the secret is part of it; all nodes need the same bytes", "setting", flag)
 	}
 	if c.StopWithStdin {
 		var cancel context.CancelFunc
@@ -96,50 +100,4 @@ func asText(_ []string, a slog.Attr) slog.Attr {
 		a.Value = slog.StringValue(text.String())
 	}
 	return a
-}
-
-// strangeVariables are the DUNLIN_ variables that no setting reads: mistyped
-// ones, most likely.
-func strangeVariables(environ []string) []string {
-	known := append(config.Variables(), "DUNLIN_CONFIG", "DUNLIN_URL", "DUNLIN_CA", "DUNLIN_TOKEN")
-	var out []string
-	for _, e := range environ {
-		name, _, _ := strings.Cut(e, "=")
-		if strings.HasPrefix(name, "DUNLIN_") && !slices.Contains(known, name) {
-			out = append(out, name)
-		}
-	}
-	slices.Sort(out)
-	return out
-}
-
-// settingsFile is the path of a YAML file whose values rank below flags and
-// variables.
-type settingsFile string
-
-// BeforeResolve reads the file and offers its values to the parser.
-func (settingsFile) BeforeResolve(ctx *kong.Context, trace *kong.Path) error {
-	path, ok := ctx.FlagValue(trace.Flag).(settingsFile)
-	if !ok || path == "" {
-		return nil
-	}
-	values, err := config.LoadFile(string(path))
-	if err != nil {
-		return fmt.Errorf("--config (DUNLIN_CONFIG): %w", err)
-	}
-	ctx.AddResolver(kong.ResolverFunc(func(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
-		text, ok := values[flag.Name]
-		if !ok || envGiven(flag.Envs) {
-			return nil, nil // what a resolver returns would beat the variable
-		}
-		return text, nil
-	}))
-	return nil
-}
-
-func envGiven(names []string) bool {
-	return slices.ContainsFunc(names, func(name string) bool {
-		_, ok := os.LookupEnv(name)
-		return ok
-	})
 }

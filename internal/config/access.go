@@ -22,13 +22,20 @@ func (c Config) checkSecretAccept() error {
 	return nil
 }
 
+func (c Config) checkSecretAcceptFile() error {
+	if c.SecretAccept != "" && c.SecretAcceptFile != "" {
+		return errors.New("there is a --secret-accept (DUNLIN_SECRET_ACCEPT), too; give one of them")
+	}
+	return nil
+}
+
 // AcceptNone as SecretAccept admits nodes without a secret.
 const AcceptNone = "none"
 
 func (c Config) checkHTTPS() error {
 	if c.HTTPS == "" {
 		if c.TLSCert != "" || c.TLSKey != "" {
-			return errors.New("is missing, and there is a certificate; give the address too, e.g. :8443")
+			return errors.New("is missing, and there is a certificate; give the address too, e.g. :8443, or remove --tls-cert and --tls-key")
 		}
 		return nil
 	}

@@ -1,5 +1,5 @@
 // Package config is the settings of one node as plain data: one struct, one
-// Default, one Validate, and the reader of the optional settings file.
+// Default, one Validate, one Normalize, and the reader of the optional settings file.
 //
 // It knows the names of the flags and environment variables, so that an error
 // can name the setting to change, but not how they are parsed: the command line
@@ -15,24 +15,26 @@ import (
 )
 
 // Config is every setting of one node. The tags are read by the command line
-// (name, env, default, help, group) and by LoadFile (name).
+// (name, env, default, help, group), by LoadFile (name) and by Normalize (kind:
+// secret, path, word in any case, or optional, which off or none leaves empty).
 type Config struct {
 	Name string `name:"name" env:"DUNLIN_NAME" default:"${hostname}" group:"Node" help:"This node's name, unique in the cluster. It stays the same for the life of the data directory."`
-	Data string `name:"data" env:"DUNLIN_DATA" default:"./data" placeholder:"DIR" group:"Node" help:"Data directory. Created when it is missing."`
+	Data string `name:"data" env:"DUNLIN_DATA" kind:"path" default:"./data" placeholder:"DIR" group:"Node" help:"Data directory. Created when it is missing."`
 
 	HTTP      string `name:"http" env:"DUNLIN_HTTP" default:":8000" placeholder:"HOST:PORT" group:"Addresses" help:"Where clients are answered."`
 	RPC       string `name:"rpc" env:"DUNLIN_RPC" default:":8100" placeholder:"HOST:PORT" group:"Addresses" help:"Where other nodes are answered."`
 	Gossip    string `name:"gossip" env:"DUNLIN_GOSSIP" default:":8200" placeholder:"HOST:PORT" group:"Addresses" help:"Where membership is gossiped, TCP and UDP."`
 	Advertise string `name:"advertise" env:"DUNLIN_ADVERTISE" placeholder:"HOST" group:"Addresses" help:"The host that others reach this node by, without a port. Found from the network interface when not given."`
 
-	Seeds        []Seed `name:"seeds" env:"DUNLIN_SEEDS" placeholder:"NAME@HOST:PORT" group:"Cluster" help:"Gossip addresses of nodes to start with. A fresh node that finds its own name here is a founder and waits for the others; another one joins. Without seeds: a cluster of one."`
-	Cluster      string `name:"cluster" env:"DUNLIN_CLUSTER" default:"dunlin" group:"Cluster" help:"Cluster name. Nodes of another cluster are refused."`
-	Secret       string `name:"secret" env:"DUNLIN_SECRET" group:"Cluster" help:"Shared secret of all nodes: encrypts and authenticates all that they send each other. Prefer the variable or a file to the flag, which everyone on this machine can read."`
-	SecretFile   string `name:"secret-file" env:"DUNLIN_SECRET_FILE" placeholder:"FILE" group:"Cluster" help:"File with the secret; a newline at its end does not count."`
-	SecretAccept string `name:"secret-accept" env:"DUNLIN_SECRET_ACCEPT" group:"Cluster" help:"A second secret that other nodes may use, while the secret is being changed; none = also nodes without a secret."`
-	Zone         string `name:"zone" env:"DUNLIN_ZONE" group:"Cluster" help:"Failure zone, e.g. a rack. Replicas of one key are spread over distinct zones first."`
-	Replace      bool   `name:"replace" env:"DUNLIN_REPLACE" group:"Cluster" help:"Take the place of the member that has this name and does not answer, because its disk is lost for good. Only a node with an empty directory does."`
-	Weight       int    `name:"weight" env:"DUNLIN_WEIGHT" default:"1" group:"Cluster" help:"Share of the data relative to other nodes, 1..100."`
+	Seeds            []Seed `name:"seeds" env:"DUNLIN_SEEDS" kind:"optional" placeholder:"NAME@HOST:PORT" group:"Cluster" help:"Gossip addresses of nodes to start with. A fresh node that finds its own name here is a founder and waits for the others; another one joins. Without seeds: a cluster of one."`
+	Cluster          string `name:"cluster" env:"DUNLIN_CLUSTER" default:"dunlin" group:"Cluster" help:"Cluster name. Nodes of another cluster are refused."`
+	Secret           string `name:"secret" env:"DUNLIN_SECRET" kind:"secret" group:"Cluster" help:"Shared secret of all nodes: encrypts and authenticates all that they send each other. Prefer the variable or a file to the flag, which everyone on this machine can read."`
+	SecretFile       string `name:"secret-file" env:"DUNLIN_SECRET_FILE" kind:"path" placeholder:"FILE" group:"Cluster" help:"File with the secret; a newline at its end does not count."`
+	SecretAccept     string `name:"secret-accept" env:"DUNLIN_SECRET_ACCEPT" kind:"secret" group:"Cluster" help:"A second secret that other nodes may use, while the secret is being changed; none = also nodes without a secret."`
+	SecretAcceptFile string `name:"secret-accept-file" env:"DUNLIN_SECRET_ACCEPT_FILE" kind:"path" placeholder:"FILE" group:"Cluster" help:"File with that second secret."`
+	Zone             string `name:"zone" env:"DUNLIN_ZONE" group:"Cluster" help:"Failure zone, e.g. a rack. Replicas of one key are spread over distinct zones first."`
+	Replace          bool   `name:"replace" env:"DUNLIN_REPLACE" group:"Cluster" help:"Take the place of the member that has this name and does not answer, because its disk is lost for good. Only a node with an empty directory does."`
+	Weight           int    `name:"weight" env:"DUNLIN_WEIGHT" default:"1" group:"Cluster" help:"Share of the data relative to other nodes, 1..100."`
 
 	LeaveOnStop  bool          `name:"leave-on-stop" env:"DUNLIN_LEAVE_ON_STOP" group:"Cluster" help:"On SIGTERM or SIGINT leave the cluster before ending: hand over what this node holds. A second signal ends at once. Only nodes above N do; the exit code is 0 only if the node has left."`
 	LeaveTimeout time.Duration `name:"leave-timeout" env:"DUNLIN_LEAVE_TIMEOUT" default:"10m" placeholder:"DURATION" group:"Cluster" help:"How long --leave-on-stop may take; then the node ends as the member that it is."`
@@ -42,7 +44,7 @@ type Config struct {
 	W          Quorum `name:"w" env:"DUNLIN_W" default:"quorum" placeholder:"1..N|one|quorum|all" group:"Replication" help:"Replicas that a write waits for, unless the bucket or the request says otherwise."`
 	Partitions int    `name:"partitions" env:"DUNLIN_PARTITIONS" default:"1024" group:"Replication" help:"Slices of the hash space, a power of two. Fixed when the cluster is founded."`
 
-	Durability string `name:"durability" env:"DUNLIN_DURABILITY" default:"fsync" placeholder:"fsync|os" group:"Storage" help:"When a write counts as stored: fsync = on the disk, os = handed to the operating system (survives a killed process, not a power cut)."`
+	Durability string `name:"durability" env:"DUNLIN_DURABILITY" kind:"word" default:"fsync" placeholder:"fsync|os" group:"Storage" help:"When a write counts as stored: fsync = on the disk, os = handed to the operating system (survives a killed process, not a power cut)."`
 	MaxValue   Size   `name:"max-value" env:"DUNLIN_MAX_VALUE" default:"1MiB" placeholder:"SIZE" group:"Storage" help:"Largest value, at most 8MiB. A larger one is answered with 413."`
 	Cache      Cache  `name:"cache" env:"DUNLIN_CACHE" default:"auto" placeholder:"SIZE|auto" group:"Storage" help:"Memory for records that were used lately. 0 keeps none. auto = a sixty-fourth of the machine's or the container's memory, from 64MiB to 1GiB."`
 	MinFree    Free   `name:"min-free" env:"DUNLIN_MIN_FREE" default:"auto" placeholder:"SIZE|PERCENT|auto" group:"Storage" help:"Free disk space below which this node refuses client writes (507), e.g. 1GiB or 5%. auto = the larger of these two, less on disks below 8GiB. More is kept free where the storage needs it."`
@@ -50,20 +52,20 @@ type Config struct {
 	MaxInFlight    int           `name:"max-in-flight" env:"DUNLIN_MAX_IN_FLIGHT" default:"1024" group:"Limits" help:"HTTP requests worked on at once. Up to 4096 more wait for their turn."`
 	DefaultTimeout time.Duration `name:"default-timeout" env:"DUNLIN_DEFAULT_TIMEOUT" default:"5s" placeholder:"DURATION" group:"Limits" help:"Time limit of a request that gives none, at most 60s."`
 
-	HTTPS       string `name:"https" env:"DUNLIN_HTTPS" placeholder:"HOST:PORT" group:"Access" help:"Where clients are answered over TLS. Needs --tls-cert and --tls-key. Not served when not given."`
-	TLSCert     string `name:"tls-cert" env:"DUNLIN_TLS_CERT" placeholder:"FILE" group:"Access" help:"Certificate of this node for clients, with its chain, in PEM. A changed file is used without a restart."`
-	TLSKey      string `name:"tls-key" env:"DUNLIN_TLS_KEY" placeholder:"FILE" group:"Access" help:"Private key of that certificate, in PEM."`
-	TLSClientCA string `name:"tls-client-ca" env:"DUNLIN_TLS_CLIENT_CA" placeholder:"FILE" group:"Access" help:"Certificate authority of clients, in PEM. A client with a certificate of it is the user that the certificate names."`
-	Access      string `name:"access" env:"DUNLIN_ACCESS" placeholder:"open|required" group:"Access" help:"open = whoever reaches this node may do everything; required = clients need a token or a certificate, and this node needs a secret. Default: what the data directory was used with last. Else a new member does as all others do, and any other node is open."`
-	Audit       string `name:"audit" env:"DUNLIN_AUDIT" default:"changes" placeholder:"changes|writes|all" group:"Access" help:"Which requests are logged with their user: changes of users, members and buckets; writes of keys as well; or all. Refusals always are."`
+	HTTPS       string `name:"https" env:"DUNLIN_HTTPS" kind:"optional" placeholder:"HOST:PORT" group:"Access" help:"Where clients are answered over TLS. Needs --tls-cert and --tls-key. Not served when not given."`
+	TLSCert     string `name:"tls-cert" env:"DUNLIN_TLS_CERT" kind:"path" placeholder:"FILE" group:"Access" help:"Certificate of this node for clients, with its chain, in PEM. A changed file is used without a restart."`
+	TLSKey      string `name:"tls-key" env:"DUNLIN_TLS_KEY" kind:"path" placeholder:"FILE" group:"Access" help:"Private key of that certificate, in PEM."`
+	TLSClientCA string `name:"tls-client-ca" env:"DUNLIN_TLS_CLIENT_CA" kind:"path" placeholder:"FILE" group:"Access" help:"Certificate authority of clients, in PEM. A client with a certificate of it is the user that the certificate names."`
+	Access      string `name:"access" env:"DUNLIN_ACCESS" kind:"word" placeholder:"open|required" group:"Access" help:"open = whoever reaches this node may do everything; required = clients need a token or a certificate, and this node needs a secret. Default: what the data directory was used with last. Else a new member does as all others do, and any other node is open."`
+	Audit       string `name:"audit" env:"DUNLIN_AUDIT" kind:"word" default:"changes" placeholder:"changes|writes|all" group:"Access" help:"Which requests are logged with their user: changes of users, members and buckets; writes of keys as well; or all. Refusals always are."`
 
-	TrustedOrigins []Origin `name:"trusted-origins" env:"DUNLIN_TRUSTED_ORIGINS" placeholder:"ORIGIN" group:"Browsers" help:"Sites whose pages may change data here through a browser, such as https://admin.example.com. Pages of all other sites are refused."`
+	TrustedOrigins []Origin `name:"trusted-origins" env:"DUNLIN_TRUSTED_ORIGINS" kind:"optional" placeholder:"ORIGIN" group:"Browsers" help:"Sites whose pages may change data here through a browser, such as https://admin.example.com. Pages of all other sites are refused."`
 	LoopbackHosts  bool     `name:"loopback-hosts" env:"DUNLIN_LOOPBACK_HOSTS" group:"Browsers" help:"Answer only requests to localhost or a loopback address, so that no web page reaches this node by a name of its own. For nodes on the machine of a browser."`
 
-	Pprof string `name:"pprof" env:"DUNLIN_PPROF" placeholder:"HOST:PORT" group:"Logging" help:"Where this process's profiles are served (/debug/pprof/, for go tool pprof). Only for those who may see everything: use a loopback address. Not served when not given."`
+	Pprof string `name:"pprof" env:"DUNLIN_PPROF" kind:"optional" placeholder:"HOST:PORT" group:"Logging" help:"Where this process's profiles are served (/debug/pprof/, for go tool pprof). Only for those who may see everything: use a loopback address. Not served when not given."`
 
 	LogLevel  slog.Level `name:"log-level" env:"DUNLIN_LOG_LEVEL" default:"info" placeholder:"debug|info|warn|error" group:"Logging" help:"Least level that is logged."`
-	LogFormat string     `name:"log-format" env:"DUNLIN_LOG_FORMAT" default:"text" placeholder:"text|json" group:"Logging" help:"How log lines are written to stderr."`
+	LogFormat string     `name:"log-format" env:"DUNLIN_LOG_FORMAT" kind:"word" default:"text" placeholder:"text|json" group:"Logging" help:"How log lines are written to stderr."`
 }
 
 // Durability settings.

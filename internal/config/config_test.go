@@ -2,8 +2,6 @@ package config
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -96,13 +94,13 @@ func TestQuorum(t *testing.T) {
 }
 
 func TestSize(t *testing.T) {
-	for text, want := range map[string]Size{"0": 0, "17": 17, "17B": 17, "1MiB": MiB, "1.5 kib": 1536, "2g": 2 * GiB, "3MB": 3e6} {
+	for text, want := range map[string]Size{"0": 0, "17": 17, "17B": 17, "1MiB": MiB, "1.5 kib": 1536, "2g": 2 * GiB, "3MB": 3e6, "512Mi": 512 * MiB} {
 		var s Size
 		if err := s.UnmarshalText([]byte(text)); err != nil || s != want {
 			t.Errorf("%q = %d, %v; want %d", text, s, err, want)
 		}
 	}
-	for _, text := range []string{"", "MiB", "-1", "nan", "inf", "9e30", "1XB"} {
+	for _, text := range []string{"", "MiB", "-1", "nan", "inf", "9e30", "1XB", "0.05", "1.000"} {
 		var s Size
 		if err := s.UnmarshalText([]byte(text)); err == nil {
 			t.Errorf("%q was accepted as %d", text, s)
@@ -153,6 +151,7 @@ func TestCache(t *testing.T) {
 		{"auto", Cache{Auto: true}},
 		{" Auto ", Cache{Auto: true}},
 		{"0", Cache{}},
+		{"off", Cache{}},
 		{"96MiB", Cache{Bytes: 96 * MiB}},
 	} {
 		var got Cache
@@ -219,45 +218,6 @@ func TestOrigin(t *testing.T) {
 		if err := o.UnmarshalText([]byte(text)); err == nil {
 			t.Errorf("%q was accepted as %q", text, o)
 		}
-	}
-}
-
-func TestLoadFile(t *testing.T) {
-	write := func(text string) string {
-		path := filepath.Join(t.TempDir(), "dunlin.yaml")
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	got, err := LoadFile(write("# settings\nname: n1\nn: 3\nseeds: [n1@a:1, n2@b:2]\nmax-value: 2MiB\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for key, want := range map[string]string{"name": "n1", "n": "3", "seeds": "n1@a:1,n2@b:2", "max-value": "2MiB"} {
-		if got[key] != want {
-			t.Errorf("%s = %q, want %q", key, got[key], want)
-		}
-	}
-	for text, want := range map[string]string{
-		"name: n1\nquorum: 2\n":       `:2: unknown setting "quorum"`,
-		"name: a\nname: b\n":          ":2:",
-		"- a\n":                       ":1: expected lines",
-		"seeds: {a: b}\n":             ":1:",
-		"name:\n":                     "has no value",
-		"name: [\n":                   "line",
-		"name: n1\nseeds:\n  - [x]\n": "plain values",
-	} {
-		_, err := LoadFile(write(text))
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
-			t.Errorf("%q: error %v, want one line with %q", text, err, want)
-		}
-	}
-	if got, err := LoadFile(write("")); err != nil || len(got) != 0 {
-		t.Errorf("empty file: %v, %v", got, err)
-	}
-	if _, err := LoadFile(filepath.Join(t.TempDir(), "absent")); err == nil {
-		t.Error("an absent file was accepted")
 	}
 }
 

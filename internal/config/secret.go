@@ -34,7 +34,7 @@ func ReadSecret(file string) (string, error) {
 	return secret, nil
 }
 
-// WithSecret returns c with the secret that SecretFile holds, if there is one, in Secret.
+// WithSecret returns c with the secrets that SecretFile and SecretAcceptFile hold in Secret and SecretAccept.
 func (c Config) WithSecret() (Config, error) {
 	if c.SecretFile != "" {
 		secret, err := ReadSecret(c.SecretFile)
@@ -43,10 +43,28 @@ func (c Config) WithSecret() (Config, error) {
 		}
 		c.Secret, c.SecretFile = secret, ""
 	}
+	if c.SecretAcceptFile != "" {
+		secret, err := ReadSecret(c.SecretAcceptFile)
+		if err != nil {
+			return c, Problem("secret-accept-file", err)
+		}
+		c.SecretAccept, c.SecretAcceptFile = secret, ""
+	}
 	if c.Access == AccessRequired && len(c.Secret) < minSecret {
 		return c, Problem("secret", fmt.Errorf("has %d characters; with --access required it needs %d: whoever guesses it is an administrator", len(c.Secret), minSecret))
 	}
 	return c, nil
+}
+
+// PaddedSecrets returns the flags of the secrets that begin or end with an invisible character. It is part of the secret, and a node that
+// got the secret another way may lack it. Call WithSecret first.
+func (c Config) PaddedSecrets() (flags []string) {
+	for _, s := range []struct{ flag, secret string }{{"secret", c.Secret}, {"secret-accept", c.SecretAccept}} {
+		if strings.Trim(s.secret, "\ufeff\x00 \t\r\n") != s.secret {
+			flags = append(flags, s.flag)
+		}
+	}
+	return flags
 }
 
 // AcceptedSecrets are the secrets besides Secret that other nodes may use. An empty one stands for nodes without a secret.

@@ -63,3 +63,21 @@ func TestAcceptedSecrets(t *testing.T) {
 		}
 	}
 }
+
+func TestTheSecondSecretInAFile(t *testing.T) {
+	c := Default()
+	c.SecretAcceptFile = filepath.Join(t.TempDir(), "next")
+	if _, err := c.WithSecret(); err == nil || !strings.Contains(err.Error(), "DUNLIN_SECRET_ACCEPT_FILE") {
+		t.Errorf("a missing file: %v", err)
+	}
+	if err := os.WriteFile(c.SecretAcceptFile, []byte("the next one\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := c.WithSecret(); err != nil || !slices.Equal(got.AcceptedSecrets(), []string{"the next one"}) {
+		t.Errorf("%q, %v", got.AcceptedSecrets(), err)
+	}
+	c.Name, c.SecretAccept = "n1", "another"
+	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "give one of them") {
+		t.Errorf("both: %v", err)
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"math"
 	"net"
 	"net/url"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -69,12 +71,15 @@ var units = []struct {
 	size   Size
 }{
 	{"tib", TiB}, {"gib", GiB}, {"mib", MiB}, {"kib", KiB},
+	{"ti", TiB}, {"gi", GiB}, {"mi", MiB}, {"ki", KiB},
 	{"tb", 1e12}, {"gb", 1e9}, {"mb", 1e6}, {"kb", 1e3},
 	{"t", TiB}, {"g", GiB}, {"m", MiB}, {"k", KiB}, {"b", 1},
 }
 
+var thousands = regexp.MustCompile(`\.[0-9]{3}$`)
+
 // UnmarshalText accepts a number of bytes with an optional unit: KiB, MiB, GiB,
-// TiB (also K, M, G, T) are powers of 1024, kB, MB, GB, TB powers of 1000.
+// TiB (also Ki or K, and so on) are powers of 1024, kB, MB, GB, TB powers of 1000.
 func (s *Size) UnmarshalText(text []byte) error {
 	word := strings.ToLower(strings.TrimSpace(string(text)))
 	unit := Size(1)
@@ -86,6 +91,10 @@ func (s *Size) UnmarshalText(text []byte) error {
 	}
 	v, err := strconv.ParseFloat(word, 64)
 	bytes := v * float64(unit)
+	// Without a unit, 0.05 may be meant as a share, and 1.000 as a thousand.
+	if unit == 1 && (v != math.Trunc(v) || thousands.MatchString(word)) {
+		err = strconv.ErrSyntax
+	}
 	if err != nil || math.IsNaN(bytes) || bytes < 0 || bytes >= math.MaxInt64 {
 		return fmt.Errorf("%q is no size; use a number of bytes or e.g. 512KiB, 1MiB, 2GiB", text)
 	}
@@ -171,10 +180,10 @@ const (
 	cacheShare = 64 // the part of it: one of so many
 )
 
-// UnmarshalText accepts auto and a Size.
+// UnmarshalText accepts auto, off and a Size.
 func (c *Cache) UnmarshalText(text []byte) error {
-	if strings.ToLower(strings.TrimSpace(string(text))) == "auto" {
-		*c = Cache{Auto: true}
+	if word := strings.ToLower(strings.TrimSpace(string(text))); word == "auto" || slices.Contains(offWords, word) {
+		*c = Cache{Auto: word == "auto"}
 		return nil
 	}
 	var s Size

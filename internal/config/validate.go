@@ -13,12 +13,18 @@ import (
 // Error is a setting that cannot be used. Its text is one line that names the
 // setting by flag and variable and says what to do.
 type Error struct {
-	Flag string // without dashes, e.g. "max-value"
-	Env  string // e.g. "DUNLIN_MAX_VALUE"
-	Err  error
+	Flag  string // without dashes, e.g. "max-value"
+	Env   string // e.g. "DUNLIN_MAX_VALUE"
+	Err   error
+	Where string // file:line, if the value came from the settings file
 }
 
-func (e *Error) Error() string { return fmt.Sprintf("--%s (%s): %v", e.Flag, e.Env, e.Err) }
+func (e *Error) Error() string {
+	if e.Where != "" {
+		return fmt.Sprintf("--%s (%s): %s: %v", e.Flag, e.Env, e.Where, e.Err)
+	}
+	return fmt.Sprintf("--%s (%s): %v", e.Flag, e.Env, e.Err)
+}
 
 // Unwrap returns the reason.
 func (e *Error) Unwrap() error { return e.Err }
@@ -85,6 +91,7 @@ func (c Config) Validate() error {
 		{"default-timeout", checkTimeout(c.DefaultTimeout)},
 		{"secret-file", c.checkSecretFile()},
 		{"secret-accept", c.checkSecretAccept()},
+		{"secret-accept-file", c.checkSecretAcceptFile()},
 		{"https", c.checkHTTPS()},
 		{"tls-client-ca", c.checkClientCA()},
 		{"access", c.checkAccess()},
