@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode"
 )
 
 // Options are settings of a Client. The zero value is usable.
@@ -24,7 +25,8 @@ type Options struct {
 	// Tries bounds how often one request is sent, first time included.
 	// 0: 5. 1: never again.
 	Tries int
-	// Token is sent as bearer token when not empty.
+	// Token is sent as bearer token when not empty. Spaces and line ends around
+	// it do not count.
 	Token string
 	// Session, if not nil, makes reads see all that was written and read with it before.
 	Session *Session
@@ -73,6 +75,9 @@ func New(endpoints []string, opt Options) (*Client, error) {
 	if opt.UserAgent == "" {
 		opt.UserAgent = "dunlin-go"
 	}
+	if opt.Token = strings.TrimSpace(opt.Token); strings.ContainsFunc(opt.Token, unicode.IsControl) {
+		return nil, errors.New("client: the token has a line end or another control character in it")
+	}
 	c := &Client{opt: opt, http: opt.HTTPClient}
 	if c.http == nil {
 		transport := http.DefaultTransport.(*http.Transport).Clone()
@@ -96,7 +101,7 @@ func New(endpoints []string, opt Options) (*Client, error) {
 
 // baseURL checks and completes the URL of a node.
 func baseURL(s string) (string, error) {
-	full := s
+	full := strings.TrimSpace(s)
 	if !strings.Contains(full, "://") {
 		full = "http://" + full
 	}
@@ -120,7 +125,8 @@ func withoutUser(s string) string {
 	return scheme + "://" + rest[strings.LastIndexByte(rest, '@')+1:]
 }
 
-// Endpoints returns the base URLs in the order given.
+// Endpoints returns the base URLs in the order given, with any user and
+// password that they had.
 func (c *Client) Endpoints() []string {
 	out := make([]string, len(c.endpoints))
 	for i, e := range c.endpoints {

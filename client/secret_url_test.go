@@ -36,3 +36,23 @@ func TestErrorsDoNotShowThePasswordOfAURL(t *testing.T) {
 		}
 	}
 }
+
+func TestATokenAndAURLOutOfAFile(t *testing.T) {
+	srv := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if got := r.Header.Get("Authorization"); got != "Bearer dnl_SECRET" {
+			t.Errorf("the node got %q", got)
+		}
+	}))
+	defer srv.Close()
+	c, err := New([]string{" " + srv.URL + "\r\n"}, Options{Token: "dnl_SECRET\r\n"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if err := c.Ready(t.Context()); err != nil {
+		t.Error(err)
+	}
+	if _, err := New([]string{srv.URL}, Options{Token: "dnl_SECRET\ndnl_OTHER"}); err == nil || strings.Contains(err.Error(), "dnl_") {
+		t.Errorf("two lines: %v", err)
+	}
+}
