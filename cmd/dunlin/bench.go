@@ -2,12 +2,14 @@ package main
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -169,9 +171,6 @@ func (c *benchCmd) prepare(ctx context.Context) (*loadgen.HTTPTarget, error) {
 	defer cluster.Close()
 	t := &loadgen.HTTPTarget{Bucket: c.Bucket, Timeout: c.Timeout + slack, Write: url.Values{}, Read: url.Values{}}
 	t.Header = "User-Agent: dunlin-bench\r\n"
-	if c.Token != "" {
-		t.Header += "Authorization: Bearer " + c.Token + "\r\n"
-	}
 	if t.TLS, err = c.trust(); err != nil {
 		return nil, err
 	}
@@ -182,6 +181,11 @@ func (c *benchCmd) prepare(ctx context.Context) (*loadgen.HTTPTarget, error) {
 		}
 		t.URLs = append(t.URLs, u)
 	}
+	authorization, err := c.authorization(t.URLs)
+	if err != nil {
+		return nil, err
+	}
+	t.Header += authorization
 	t.Sign = c.signer(ctx, t.URLs)
 	for name, value := range map[string]string{"w": c.W, "dw": c.DW, "sloppy": c.Sloppy, "timeout": c.Timeout.String()} {
 		if value != "" {
@@ -213,6 +217,21 @@ func (c *benchCmd) prepare(ctx context.Context) (*loadgen.HTTPTarget, error) {
 	}
 	t.Contexts = p["conflict"] != "lww"
 	return t, nil
+}
+
+// authorization returns the header line with the credentials of the flags or of the URLs, or "".
+func (c *benchCmd) authorization(urls []*url.URL) (string, error) {
+	user := urls[0].User
+	switch {
+	case c.Token != "":
+		return "Authorization: Bearer " + c.Token + "\r\n", nil
+	case slices.ContainsFunc(urls, func(u *url.URL) bool { return u.User.String() != user.String() }):
+		return "", errors.New("--url: the URLs have different credentials; give all the same, or use --token (DUNLIN_TOKEN)")
+	case user == nil:
+		return "", nil
+	}
+	password, _ := user.Password()
+	return "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(user.Username()+":"+password)) + "\r\n", nil
 }
 
 // preload writes all keys, telling how far it is each second.

@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -29,6 +27,10 @@ type nodes struct {
 	URL   []string `name:"url" env:"DUNLIN_URL" placeholder:"URL" help:"Base URLs of nodes, e.g. http://127.0.0.1:8001. Without it a node is looked for on this machine, ports 8001, 8000, 8002, 8003."`
 	CA    string   `name:"ca" env:"DUNLIN_CA" placeholder:"FILE" help:"Certificate authority of the nodes, in PEM, for https URLs. Default: those that this machine trusts."`
 	Token string   `name:"token" env:"DUNLIN_TOKEN" help:"Token of a user, where nodes need one. Prefer the variable to the flag, which everyone on this machine can read."`
+
+	TokenFile  string `name:"token-file" env:"DUNLIN_TOKEN_FILE" placeholder:"FILE" help:"File with the token."`
+	ClientCert string `name:"client-cert" env:"DUNLIN_CLIENT_CERT" placeholder:"FILE" help:"Certificate of a user, in PEM, in place of a token."`
+	ClientKey  string `name:"client-key" env:"DUNLIN_CLIENT_KEY" placeholder:"FILE" help:"Private key of that certificate. Default: in the same file."`
 }
 
 // connect returns a client of the URLs given, or of the first default that
@@ -47,7 +49,7 @@ func (n nodes) connect(ctx context.Context, opt client.Options) (*client.Client,
 	return nil, fmt.Errorf("no node answers at %s; start one (dunlin dev) or give --url (DUNLIN_URL)", strings.Join(defaultURLs, " or "))
 }
 
-// client returns a client with the authority and the token that were given.
+// client returns a client with the authority and the credentials that were given.
 func (n nodes) client(urls []string, opt client.Options) (*client.Client, error) {
 	trust, err := n.trust()
 	if err != nil {
@@ -58,22 +60,6 @@ func (n nodes) client(urls []string, opt client.Options) (*client.Client, error)
 		opt.HTTPClient = operatorClient(opt.HTTPClient, trust)
 	}
 	return client.New(urls, opt)
-}
-
-// trust is nil if no authority was given.
-func (n nodes) trust() (*tls.Config, error) {
-	if n.CA == "" {
-		return nil, nil
-	}
-	text, err := os.ReadFile(n.CA)
-	if err != nil {
-		return nil, fmt.Errorf("--ca (DUNLIN_CA): %w", err)
-	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("--ca (DUNLIN_CA): %s has no certificate in PEM", n.CA)
-	}
-	return &tls.Config{RootCAs: roots}, nil
 }
 
 // member returns a client of the address that a member tells others.
@@ -107,17 +93,6 @@ func (n nodes) answersAt(ctx context.Context, u string) bool {
 	err = c.Ready(ctx)
 	_, answered := errors.AsType[*client.Problem](err)
 	return err == nil || answered
-}
-
-// plain turns a failure to reach a node into words.
-func plain(err error) error {
-	if isDial(err) {
-		return fmt.Errorf("%w; is the node running? --url (DUNLIN_URL) names another", err)
-	}
-	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
-		return fmt.Errorf("%w; --ca (DUNLIN_CA) names the authority of the nodes", err)
-	}
-	return err
 }
 
 // isDial reports whether a connection could not be made.

@@ -143,7 +143,7 @@ func (c *kvGet) printSiblings(w io.Writer, o *client.Object) error {
 		}
 		fmt.Fprintf(w, "%d: %s%s\n", i+1, text, when(v.Modified))
 	}
-	fmt.Fprintf(w, "One value for all of them: dunlin kv put %s %s VALUE\n", quoteArg(c.Bucket), quoteArg(c.Key))
+	fmt.Fprintf(w, "One value for all of them: dunlin kv put %s VALUE\n", c.arguments())
 	return &exitCode{code: exitSiblings}
 }
 
@@ -169,6 +169,15 @@ func isText(b []byte) bool {
 	return !strings.ContainsFunc(string(b), func(r rune) bool {
 		return unicode.IsControl(r) && !strings.ContainsRune("\n\r\t", r)
 	})
+}
+
+// arguments returns bucket and key as a command line needs them.
+func (t target) arguments() string {
+	words := quoteArg(t.Bucket) + " " + quoteArg(t.Key)
+	if strings.HasPrefix(t.Bucket, "-") || strings.HasPrefix(t.Key, "-") {
+		return "-- " + words
+	}
+	return words
 }
 
 // quoteArg is s as one word of a shell.

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/config"
 )
 
 // maxValueRead bounds a value read from a file or stdin, in bytes; the cluster
@@ -77,7 +79,7 @@ func (c *kvPut) Run(ctx context.Context, s *streams) error {
 	if !c.Blind && !c.Replace && c.Context == "" {
 		o, err := b.Get(ctx, c.Key, client.Read{R: c.R, Strict: c.Strict, Timeout: c.Timeout})
 		if err != nil && !errors.Is(err, client.ErrNotFound) {
-			return fmt.Errorf("%w; this was the read before the write, nothing was written (--blind writes without reading)", c.named(err))
+			return c.readFailed(err)
 		}
 		if o != nil {
 			opt.Context, replaced = o.Context, len(o.Siblings)
@@ -93,9 +95,18 @@ func (c *kvPut) Run(ctx context.Context, s *streams) error {
 		fmt.Fprintf(s.out, "it replaced %d concurrent values\n", replaced)
 	}
 	if w.Siblings > 1 {
-		fmt.Fprintf(s.out, "the key now has %d concurrent values (siblings); dunlin kv get %s %s shows them\n", w.Siblings, quoteArg(c.Bucket), quoteArg(c.Key))
+		fmt.Fprintf(s.out, "the key now has %d concurrent values (siblings); dunlin kv get %s shows them\n", w.Siblings, c.arguments())
 	}
 	return nil
+}
+
+// readFailed explains a failure of the read before the write. It offers --blind only if the write alone may succeed.
+func (c *kvPut) readFailed(err error) error {
+	advice := ""
+	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status >= http.StatusInternalServerError {
+		advice = " (--blind writes without reading)"
+	}
+	return fmt.Errorf("%w; this was the read before the write, nothing was written%s", c.named(err), advice)
 }
 
 // by says who took a write.
@@ -135,7 +146,7 @@ func readValue(r io.Reader) ([]byte, error) {
 		return nil, fmt.Errorf("reading the value: %w", err)
 	}
 	if len(b) > maxValueRead {
-		return nil, fmt.Errorf("the value is larger than %d bytes", maxValueRead)
+		return nil, fmt.Errorf("the value is larger than %d bytes; nodes take %s unless their --max-value allows more, up to %s", maxValueRead, config.Default().MaxValue, config.MaxMaxValue)
 	}
 	return b, nil
 }

@@ -108,7 +108,7 @@ func run(ctx context.Context, args []string, io *streams) int {
 	}
 	call, err := parser.Parse(args)
 	if err != nil {
-		return fail(io, aboutDashes(args, c.Serve.lines.locate(err)))
+		return fail(io, aboutDurations(aboutDashes(args, c.Serve.lines.locate(err))))
 	}
 	return fail(io, call.Run())
 }
@@ -126,7 +126,7 @@ func fail(io *streams, err error) int {
 		err = e // without the name of the command that the parser puts before it
 	}
 	if text := oneLine(err.Error()); text != "" {
-		fmt.Fprintln(io.err, "dunlin: "+text)
+		fmt.Fprintln(io.err, "dunlin: "+withoutTokens(text))
 	}
 	return code
 }

@@ -46,19 +46,27 @@ func secretOf(secret, file string) (string, error) {
 	if file == "" || secret != "" {
 		return secret, nil
 	}
-	secret, err := config.ReadSecret(file)
+	file, err := config.Path(file)
+	if err == nil {
+		secret, err = config.ReadSecret(file)
+	}
 	if err != nil {
 		return "", config.Problem("secret-file", err)
 	}
 	return secret, nil
 }
 
+// machineSecret returns the cluster's secret as the variables give it, or "".
+func machineSecret() (string, error) {
+	return secretOf(os.Getenv("DUNLIN_SECRET"), os.Getenv("DUNLIN_SECRET_FILE"))
+}
+
 // operatorClient returns a client whose requests carry a credential of the operator once a node asks for one. Nodes that ask for none never
 // see it: their cluster may have another secret. It goes on with the transport of a client that is given; nil: there is none. If this machine
 // has no secret, operatorClient returns what it was given.
 func operatorClient(given *http.Client, trust *tls.Config) *http.Client {
-	secret, err := secretOf(os.Getenv("DUNLIN_SECRET"), os.Getenv("DUNLIN_SECRET_FILE"))
-	if err != nil || secret == "" { // an unreadable secret is none: the node says what it needs
+	secret, err := machineSecret()
+	if err != nil || secret == "" { // an open node needs none; for another, plain names the error
 		return given
 	}
 	var transport *http.Transport
@@ -126,7 +134,7 @@ const signFor = time.Minute
 // signer returns what makes the header line that signs a request as the operator, for who sends requests without a client of this package. It is
 // nil if the nodes at these URLs ask for no credentials, or if operatorClient would not sign.
 func (n nodes) signer(ctx context.Context, urls []*url.URL) func() string {
-	secret, err := secretOf(os.Getenv("DUNLIN_SECRET"), os.Getenv("DUNLIN_SECRET_FILE"))
+	secret, err := machineSecret()
 	if err != nil || secret == "" || n.Token != "" || slices.ContainsFunc(urls, func(u *url.URL) bool { return !maySign(u) }) {
 		return nil
 	}

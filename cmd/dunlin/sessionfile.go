@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -20,7 +22,10 @@ type sessionFile struct {
 	size int
 }
 
-const sessionPoll = 10 * time.Millisecond
+const (
+	sessionPoll    = 10 * time.Millisecond
+	maxSessionFile = 1 << 20
+)
 
 // openSession waits until no other command has the file, and reads it.
 func openSession(ctx context.Context, path string) (*sessionFile, error) {
@@ -36,13 +41,19 @@ func openSession(ctx context.Context, path string) (*sessionFile, error) {
 			return nil, fmt.Errorf("--session: another command uses the file: %w", ctx.Err())
 		}
 	}
-	text, err := io.ReadAll(f)
+	text, err := io.ReadAll(io.LimitReader(f, maxSessionFile+1))
+	items := strings.TrimPrefix(string(text), "\ufeff")
+	if err == nil && (len(text) > maxSessionFile || slices.ContainsFunc(strings.Fields(items), isNoSessionItem)) {
+		err = fmt.Errorf("%s holds something else than a session, and would be overwritten; name a new file", path)
+	}
 	if err != nil {
 		_ = f.Close()
 		return nil, fmt.Errorf("--session: %w", err)
 	}
-	return &sessionFile{client.NewSession(string(text)), f, len(text)}, nil
+	return &sessionFile{client.NewSession(items), f, len(text)}, nil
 }
+
+func isNoSessionItem(word string) bool { return word != "new" && !strings.Contains(word, "=") }
 
 // keep writes what the session has seen, and leaves the file to the next command. One write covers the old text, so that a command which is
 // killed leaves the old text or the new one.

@@ -39,3 +39,13 @@ func TestCommandsTakeTurnsWithASession(t *testing.T) {
 		t.Errorf("%q, %v", text, err)
 	}
 }
+
+func TestAnotherFileIsNotTakenForASession(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "notes.txt")
+	if err := os.WriteFile(path, []byte("buy apples\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := openSession(t.Context(), path); err == nil {
+		t.Error("the command would overwrite the file")
+	}
+}

@@ -44,6 +44,14 @@ type lifeFlag struct {
 	Expires time.Duration `placeholder:"DURATION" help:"How long the token is good, e.g. 24h. Default: until it is revoked."`
 }
 
+// Validate is called by the parser, so that user add makes no user whose token is then refused.
+func (f lifeFlag) Validate() error {
+	if f.Expires < 0 {
+		return fmt.Errorf("--expires: %s is in the past; use a duration such as 24h, or leave it out", f.Expires)
+	}
+	return nil
+}
+
 type userAdd struct {
 	nodes       `embed:""`
 	rightsFlags `embed:""`
@@ -65,8 +73,8 @@ type userToken struct {
 
 type userRevoke struct {
 	nodes `embed:""`
-	Name  string `arg:"" help:"Name of the user."`
-	ID    string `arg:"" optional:"" help:"Id of the token, as user ls shows it, or the token itself. Without it: all tokens of the user."`
+	Name  string  `arg:"" help:"Name of the user."`
+	ID    *string `arg:"" optional:"" help:"Id of the token, as user ls shows it, or the token itself. Without it: all tokens of the user."`
 }
 
 type userRm struct {
@@ -95,7 +103,11 @@ func (n nodes) with(ctx context.Context, do func(context.Context, *client.Client
 // Run makes the user.
 func (c *userAdd) Run(ctx context.Context, s *streams) error {
 	return c.with(ctx, func(ctx context.Context, cluster *client.Client) error {
-		if _, err := cluster.CreateUser(ctx, c.user(c.Name)); err != nil {
+		_, err := cluster.CreateUser(ctx, c.user(c.Name))
+		if p, ok := errors.AsType[*client.Problem](err); ok && p.Detail == access.ErrExists.Error() {
+			return fmt.Errorf("%w; dunlin user token prints a new token for it, and dunlin user set changes its rights", err)
+		}
+		if err != nil {
 			return err
 		}
 		if err := printToken(ctx, s, cluster, c.Name, c.Expires); err != nil {
@@ -132,7 +144,12 @@ func (c *userRevoke) Run(ctx context.Context, s *streams) error {
 	if strings.HasPrefix(c.Name, access.Prefix) {
 		return errors.New("that is a token; give the name of its user first")
 	}
-	id := c.ID
+	id := ""
+	if c.ID != nil {
+		if id = strings.TrimSpace(*c.ID); id == "" { // a variable that is not set, most likely
+			return errors.New("the id of the token is empty; to revoke all tokens of the user, leave it out")
+		}
+	}
 	if strings.HasPrefix(id, access.Prefix) { // logs on the way have the URL, which must not have the token
 		id = access.TokenID(id)
 	}
