@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/apitest"
+	"github.com/dunlindb/dunlin/api/server"
 	"github.com/dunlindb/dunlin/internal/admission"
 )
 
@@ -114,9 +116,11 @@ func TestTheWaitIsPartOfTheTimeout(t *testing.T) {
 func TestRequestsOfClientsThatHaveGoneAreNotDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, release := busyWorld(t)
-		listener := w.pipes(t, Options{})
+		listener, srv := apitest.NewPipes(), server.New(server.Options{}, w.handler)
+		go srv.Serve(listener)
+		defer srv.Close()
 		put := func(key, value string) net.Conn {
-			c := listener.dial()
+			c := listener.Dial()
 			go fmt.Fprintf(c, "PUT /kv/b/%s?timeout=60s HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", key, len(value), value)
 			synctest.Wait()
 			return c
@@ -126,7 +130,7 @@ func TestRequestsOfClientsThatHaveGoneAreNotDone(t *testing.T) {
 		time.Sleep(40 * time.Second) // longer than a body may take
 		release()
 		for name, c := range map[string]net.Conn{"small": small, "large": large} {
-			if res := receive(t, bufio.NewReader(c)); res.StatusCode != 204 {
+			if res := apitest.Receive(t, bufio.NewReader(c)); res.StatusCode != 204 {
 				t.Errorf("a client that waited with a %s value: %d", name, res.StatusCode)
 			}
 		}

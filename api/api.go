@@ -115,11 +115,7 @@ type Options struct {
 	TrustedOrigins []string // whose pages may change data, such as https://admin.example.com; none
 	LoopbackHosts  bool     // answer only requests to a loopback name or address
 
-	BodyTimeout   time.Duration // for a client to send a body, or one line of a batch; 30 s
-	HeaderTimeout time.Duration // for a client to send a request's header; 10 s
-	IdleTimeout   time.Duration // between requests of one connection; 2 min
-	WriteTimeout  time.Duration // for a client to take some more bytes of an answer; 60 s
-	MaxConns      int           // open connections; half of the files that the process may open, at most 16384
+	BodyTimeout time.Duration // for a client to send a body, or one line of a batch; 30 s
 	// GoneGrace is how long a node works on a request after the client closed the connection or half of it; 1 s. Some clients
 	// close their sending side early and wait for the answer.
 	GoneGrace time.Duration
@@ -134,11 +130,7 @@ func (o Options) withDefaults() Options {
 	o.Audit = cmp.Or(o.Audit, AuditChanges)
 	o.R = cmp.Or(o.R, "quorum")
 	o.W = cmp.Or(o.W, "quorum")
-	o.BodyTimeout = cmp.Or(o.BodyTimeout, 30*time.Second)
-	o.HeaderTimeout = cmp.Or(o.HeaderTimeout, 10*time.Second)
-	o.IdleTimeout = cmp.Or(o.IdleTimeout, 2*time.Minute)
-	o.WriteTimeout = cmp.Or(o.WriteTimeout, time.Minute)
-	o.MaxConns = cmp.Or(o.MaxConns, maxConns(openFiles()))
+	o.BodyTimeout = cmp.Or(o.BodyTimeout, web.BodyTimeout)
 	o.GoneGrace = cmp.Or(o.GoneGrace, time.Second)
 	return o
 }
@@ -154,7 +146,7 @@ func (o Options) validate() error {
 		return fmt.Errorf("api: option Durability: %q, want %s or %s", o.Durability, Fsync, OS)
 	case o.Audit != AuditChanges && o.Audit != AuditWrites && o.Audit != AuditAll:
 		return fmt.Errorf("api: option Audit: %q, want %s, %s or %s", o.Audit, AuditChanges, AuditWrites, AuditAll)
-	case o.MaxValue < 0 || o.MaxInFlight < 0 || o.MaxHeld < 0 || o.MaxConns < 0:
+	case o.MaxValue < 0 || o.MaxInFlight < 0 || o.MaxHeld < 0:
 		return errors.New("api: an option that counts is negative")
 	case o.DefaultTimeout < 0 || o.DefaultTimeout > web.MaxTimeout:
 		return fmt.Errorf("api: option DefaultTimeout: %s, want at most %s", o.DefaultTimeout, web.MaxTimeout)

@@ -8,6 +8,9 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/dunlindb/dunlin/api/apitest"
+	"github.com/dunlindb/dunlin/api/server"
 )
 
 // discard is an answer that nobody reads.
@@ -67,21 +70,21 @@ func BenchmarkHandler(b *testing.B) {
 // BenchmarkConnection is a request and its answer over a kept-alive connection, with the work of net/http's client: by HTTP/1.1,
 // by the same over TLS, and by HTTP/2.
 func BenchmarkConnection(b *testing.B) {
-	w, k := newWorld(b, Options{}), newKeys(b)
+	w, k := newWorld(b, Options{}), apitest.NewKeys(b)
 	w.want(http.StatusOK, "PUT", "/buckets/b", `{"conflict":"lww"}`, "Content-Type", "application/json")
 	value := strings.Repeat("v", 1024)
 	w.put("/kv/b/k", value)
-	plain, secure := listenHere(b), listenHere(b)
-	server := NewServer(Options{}, w.handler)
-	go server.Serve(plain)
-	go server.ServeTLS(secure, k.server.Config())
-	b.Cleanup(func() { server.Close() })
+	plain, secure := apitest.Listen(b), apitest.Listen(b)
+	srv := server.New(server.Options{}, w.handler)
+	go srv.Serve(plain)
+	go srv.ServeTLS(secure, k.Server.Config())
+	b.Cleanup(func() { srv.Close() })
 	for _, c := range []struct {
 		name, scheme string
 		version      int
 		to           net.Listener
 	}{{"http", "http", 1, plain}, {"https1", "https", 1, secure}, {"https2", "https", 2, secure}} {
-		client := k.caller(c.version, func() (net.Conn, error) { return net.Dial("tcp", c.to.Addr().String()) })
+		client := k.Caller(c.version, func() (net.Conn, error) { return net.Dial("tcp", c.to.Addr().String()) })
 		for _, method := range []string{http.MethodGet, http.MethodPut} {
 			b.Run(strings.ToLower(method)+"/"+c.name, func(b *testing.B) {
 				for b.Loop() {
@@ -103,15 +106,6 @@ func BenchmarkConnection(b *testing.B) {
 			})
 		}
 	}
-}
-
-func listenHere(t testing.TB) net.Listener {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return l
 }
 
 // What a request may allocate in the handler, the fakes' part included. It does not depend on the machine. A new

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/api/apitest"
+	"github.com/dunlindb/dunlin/api/server"
 )
 
 // What each request field of RFC 9110 does here. The key k holds "value", which was written at 03:04:05.5. A field that
@@ -100,7 +103,7 @@ func TestRequestFields(t *testing.T) {
 // ask sends a request with one more field to a real server. A PUT is of "new".
 func (w *world) ask(t *testing.T, method, field string) (status int, body string) {
 	t.Helper()
-	conn := dial(t, w.serve(t, Options{}))
+	conn := apitest.Dial(t, w.serve(t, server.Options{}))
 	request := method + " /kv/b/k HTTP/1.1\r\nHost: x\r\n" + field + "\r\n"
 	switch {
 	case method != "PUT":
@@ -110,11 +113,11 @@ func (w *world) ask(t *testing.T, method, field string) (status int, body string
 	default:
 		request += "Content-Length: 3\r\n\r\nnew"
 	}
-	send1(t, conn, request)
+	apitest.Send(t, conn, request)
 	in := bufio.NewReader(conn)
-	res := receive(t, in)
+	res := apitest.Receive(t, in)
 	if res.StatusCode == 100 {
-		res = receive(t, in)
+		res = apitest.Receive(t, in)
 	}
 	b, err := io.ReadAll(res.Body)
 	if err != nil {

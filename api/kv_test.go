@@ -260,21 +260,6 @@ func TestContexts(t *testing.T) {
 	}
 }
 
-func problemOf(t testing.TB, res *httptest.ResponseRecorder) web.Problem {
-	t.Helper()
-	if got := res.Header().Get("Content-Type"); got != "application/problem+json" {
-		t.Fatalf("%d came as %q: %s", res.Code, got, res.Body)
-	}
-	var p web.Problem
-	if err := json.Unmarshal(res.Body.Bytes(), &p); err != nil {
-		t.Fatal(err)
-	}
-	if p.Status != res.Code || p.Type == "" || p.Title == "" {
-		t.Fatalf("problem of %d: %s", res.Code, res.Body)
-	}
-	return p
-}
-
 func TestExpiry(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.put("/kv/b/k?ttl=30s", "v")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/buckets"
@@ -339,3 +340,5 @@ func (w *world) put(target, body string, headers ...string) string {
 }
 
 var errBroken = errors.New("broken")
+
+var problemOf = apitest.ProblemOf

@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// BodyTimeout is the usual Timeouts.Body.
+const BodyTimeout = 30 * time.Second
+
 // Timeouts are how long a node waits for its clients.
 type Timeouts struct {
 	Body time.Duration // for the body of a request

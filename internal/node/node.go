@@ -17,6 +17,7 @@ import (
 
 	"github.com/dunlindb/dunlin/antientropy"
 	"github.com/dunlindb/dunlin/api"
+	"github.com/dunlindb/dunlin/api/server"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/hinted"
 	"github.com/dunlindb/dunlin/internal/access"
@@ -78,7 +79,7 @@ type Node struct {
 	gate        *lifecycle.Gate
 	life        *lifecycle.Manager
 	handler     *api.Handler
-	http        *api.Server
+	http        *server.Server
 	registry    *prometheus.Registry
 
 	undo   []func() // what Stop does, last first
@@ -543,7 +544,7 @@ func (n *Node) newHandler() (*api.Handler, error) {
 }
 
 func (n *Node) serveClients(context.Context) error {
-	n.http = api.NewServer(n.clientOptions(), n.handler)
+	n.http = server.New(server.Options{}, n.handler)
 	var served sync.WaitGroup
 	serve := func(f func() error) {
 		served.Go(func() {

@@ -1,10 +1,10 @@
 //go:build unix
 
-package api
+package server
 
 import "syscall"
 
-// openFiles is how many files this process may open. Go has raised the soft limit to the hard one.
+// openFiles returns how many files this process may open. Go has raised the soft limit to the hard one.
 func openFiles() uint64 {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {

@@ -1,4 +1,4 @@
-package api
+package server
 
 import (
 	"bufio"
@@ -8,12 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/coordinator"
 )
 
 // A request that net/http refuses by itself is answered as every other one, and the client hears what to change.
 func TestUnreadableRequests(t *testing.T) {
-	w := newWorld(t, Options{})
+	w := newSite()
 	addr := w.serve(t, Options{})
 	for _, c := range []struct {
 		name, request string
@@ -32,27 +33,27 @@ func TestUnreadableRequests(t *testing.T) {
 		{"a large value", "PUT /kv/demo/100% HTTP/1.1\r\nHost: x\r\nContent-Length: 4000000\r\n\r\n" + strings.Repeat("x", 4000000), 400, "%25"},
 	} {
 		for _, before := range []string{"", "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n", "GET /kv/demo/k HTTP/1.1\r\nHost: x\r\n\r\n"} {
-			conn := dial(t, addr)
+			conn := apitest.Dial(t, addr)
 			in := bufio.NewReader(conn)
 			if before != "" {
-				send1(t, conn, before)
-				receive(t, in)
+				apitest.Send(t, conn, before)
+				apitest.Receive(t, in)
 			}
-			send1(t, conn, c.request)
-			res := receive(t, in)
+			apitest.Send(t, conn, c.request)
+			res := apitest.Receive(t, in)
 			rec := httptest.NewRecorder()
 			maps.Copy(rec.Header(), res.Header)
 			rec.WriteHeader(res.StatusCode)
 			if _, err := rec.Body.ReadFrom(res.Body); err != nil {
 				t.Fatal(err)
 			}
-			p := problemOf(t, rec)
+			p := apitest.ProblemOf(t, rec)
 			if res.StatusCode != c.status || !strings.Contains(p.Detail, c.cure) || p.Outcome != coordinator.None || !res.Close {
 				t.Errorf("%s after %q: %d %+v", c.name, before, res.StatusCode, p)
 			}
 		}
 	}
-	if w.kv.written() != 0 {
+	if w.writes.Load() != 0 {
 		t.Error("a request that cannot be read changed something")
 	}
 }
@@ -60,15 +61,15 @@ func TestUnreadableRequests(t *testing.T) {
 // A value may look like an answer of net/http, wherever in the stream it lies.
 func TestValueThatLooksLikeARefusal(t *testing.T) {
 	const refusal = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n400 Bad Request"
-	w := newWorld(t, Options{})
+	w := newSite()
 	value := strings.Repeat(refusal, 1000)
 	w.put("/kv/b/k", value)
-	conn := dial(t, w.serve(t, Options{}))
+	conn := apitest.Dial(t, w.serve(t, Options{}))
 	in := bufio.NewReader(conn)
 	for _, field := range []string{"", "TE: trailers\r\n"} {
-		send1(t, conn, "GET /kv/b/k HTTP/1.1\r\nHost: x\r\n"+field+"\r\n")
+		apitest.Send(t, conn, "GET /kv/b/k HTTP/1.1\r\nHost: x\r\n"+field+"\r\n")
 		rec := httptest.NewRecorder()
-		if _, err := rec.Body.ReadFrom(receive(t, in).Body); err != nil || rec.Body.String() != value {
+		if _, err := rec.Body.ReadFrom(apitest.Receive(t, in).Body); err != nil || rec.Body.String() != value {
 			t.Errorf("%d bytes came back, want %d: %v", rec.Body.Len(), len(value), err)
 		}
 	}

@@ -1,8 +1,7 @@
-package api
+package server
 
 import (
 	"bufio"
-	"context"
 	"errors"
 	"io"
 	"net"
@@ -12,27 +11,29 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/dunlindb/dunlin/api/apitest"
 )
 
 const getNone = "GET /kv/b/none HTTP/1.1\r\nHost: x\r\n\r\n"
 
 func TestTheLongestIdleConnectionMakesRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, Options{})
+		w := newSite()
 		l := w.pipes(t, Options{MaxConns: 3})
-		silent, first, second := l.dial(), l.dial(), l.dial()
+		silent, first, second := l.Dial(), l.Dial(), l.Dial()
 		for _, c := range []net.Conn{first, second} {
 			time.Sleep(time.Second)
 			ask(t, c)
 		}
 		time.Sleep(time.Second)
-		ask(t, l.dial())
+		ask(t, l.Dial())
 		if open(silent) || !open(first) || !open(second) {
 			t.Errorf("one more than there is room for: silent %v, first %v, second %v", open(silent), open(first), open(second))
 		}
 		ask(t, first)
 		time.Sleep(time.Second)
-		ask(t, l.dial())
+		ask(t, l.Dial())
 		if !open(first) || open(second) {
 			t.Errorf("and another: first %v, second %v", open(first), open(second))
 		}
@@ -41,18 +42,18 @@ func TestTheLongestIdleConnectionMakesRoom(t *testing.T) {
 
 func TestConnectionsAtWorkAreNotClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, Options{})
+		w := newSite()
 		l := w.pipes(t, Options{MaxConns: 1})
 		release := make(chan struct{})
-		w.kv.block = func(ctx context.Context) { <-release }
-		busy := l.dial()
-		send1(t, busy, getNone)
-		next := l.dial()
+		w.before = func() { <-release }
+		busy := l.Dial()
+		apitest.Send(t, busy, getNone)
+		next := l.Dial()
 		answered := make(chan struct{})
 		go func() { defer close(answered); ask(t, next) }()
 		time.Sleep(3 * time.Second)
 		close(release)
-		receive(t, bufio.NewReader(busy))
+		apitest.Receive(t, bufio.NewReader(busy))
 		start := time.Now()
 		<-answered
 		if took := time.Since(start); took != leastIdle {
@@ -71,14 +72,14 @@ func TestConnectionsLeaveFilesToTheStore(t *testing.T) {
 
 func TestSlowReadersGetWholeAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, Options{})
+		w := newSite()
 		l := w.pipes(t, Options{})
 		value := strings.Repeat("x", 1<<20)
 		w.put("/kv/b/big", value)
 		get := strings.Replace(getNone, "none", "big", 1)
-		slow, stuck := l.dial(), l.dial()
-		send1(t, stuck, get)
-		send1(t, slow, get)
+		slow, stuck := l.Dial(), l.Dial()
+		apitest.Send(t, stuck, get)
+		apitest.Send(t, slow, get)
 		res, err := http.ReadResponse(bufio.NewReader(&sips{slow, 64 << 10, 55 * time.Second}), nil)
 		if err != nil {
 			t.Fatal(err)
@@ -107,8 +108,8 @@ func (s *sips) Read(b []byte) (int, error) {
 // ask does a request.
 func ask(t *testing.T, c net.Conn) {
 	t.Helper()
-	send1(t, c, getNone)
-	if res := receive(t, bufio.NewReader(c)); res.StatusCode != 404 {
+	apitest.Send(t, c, getNone)
+	if res := apitest.Receive(t, bufio.NewReader(c)); res.StatusCode != 404 {
 		t.Errorf("%d", res.StatusCode)
 	}
 }
@@ -120,40 +121,3 @@ func open(c net.Conn) bool {
 	_, err := c.Read(make([]byte, 1))
 	return err == nil || errors.Is(err, os.ErrDeadlineExceeded)
 }
-
-// pipes is a listener in memory.
-type pipes struct {
-	conns  chan net.Conn
-	closed chan struct{}
-}
-
-// pipes serves the world's handler in memory, until the test ends.
-func (w *world) pipes(t *testing.T, opt Options) *pipes {
-	p := &pipes{make(chan net.Conn), make(chan struct{})}
-	server := NewServer(opt, w.handler)
-	go server.Serve(p)
-	t.Cleanup(func() { server.Close() })
-	return p
-}
-
-func (p *pipes) dial() net.Conn {
-	client, server := net.Pipe()
-	p.conns <- server
-	return client
-}
-
-// Accept waits for a dial.
-func (p *pipes) Accept() (net.Conn, error) {
-	select {
-	case c := <-p.conns:
-		return c, nil
-	case <-p.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-// Close ends Accept.
-func (p *pipes) Close() error { close(p.closed); return nil }
-
-// Addr is none.
-func (p *pipes) Addr() net.Addr { return &net.TCPAddr{} }

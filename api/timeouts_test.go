@@ -13,16 +13,19 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/api/apitest"
+	"github.com/dunlindb/dunlin/api/server"
 )
 
 // serve runs a real server with the world's handler and returns its address.
-func (w *world) serve(t *testing.T, opt Options) string {
+func (w *world) serve(t *testing.T, opt server.Options) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	srv := NewServer(opt, w.handler)
+	srv := server.New(opt, w.handler)
 	done := make(chan error, 1)
 	go func() { done <- srv.Serve(l) }()
 	t.Cleanup(func() {
@@ -34,48 +37,16 @@ func (w *world) serve(t *testing.T, opt Options) string {
 	return l.Addr().String()
 }
 
-func dial(t *testing.T, addr string) *net.TCPConn {
-	t.Helper()
-	c, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
-	_ = c.SetDeadline(time.Now().Add(15 * time.Second)) // so that a failing test ends
-	return c.(*net.TCPConn)
-}
-
-func send1(t *testing.T, c net.Conn, text string) {
-	t.Helper()
-	if _, err := io.WriteString(c, text); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func receive(t *testing.T, r *bufio.Reader) *http.Response {
-	t.Helper()
-	res, err := http.ReadResponse(r, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	body, err := io.ReadAll(res.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	res.Body = io.NopCloser(bytes.NewReader(body))
-	return res
-}
-
 func TestBodies(t *testing.T) {
 	const limit = 1 << 20
 	w := newWorld(t, Options{})
-	addr := w.serve(t, Options{})
+	addr := w.serve(t, server.Options{})
 	put := func(head, body string) int {
 		t.Helper()
-		c := dial(t, addr)
-		send1(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\n"+head+"\r\n")
+		c := apitest.Dial(t, addr)
+		apitest.Send(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\n"+head+"\r\n")
 		go func() { _, _ = io.WriteString(c, body) }() // the server need not read it all
-		return receive(t, bufio.NewReader(c)).StatusCode
+		return apitest.Receive(t, bufio.NewReader(c)).StatusCode
 	}
 	length := func(n int) string { return fmt.Sprintf("Content-Length: %d\r\n", n) }
 	for name, c := range map[string]struct {
@@ -106,23 +77,22 @@ func TestBodies(t *testing.T) {
 		}
 		w.want(204, "DELETE", "/kv/b/k", "")
 	}
-	c := dial(t, addr)
+	c := apitest.Dial(t, addr)
 	r := bufio.NewReader(c)
-	send1(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n")
-	if res := receive(t, r); res.StatusCode != 100 {
+	apitest.Send(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n")
+	if res := apitest.Receive(t, r); res.StatusCode != 100 {
 		t.Fatalf("announced: %d, want 100", res.StatusCode)
 	}
-	send1(t, c, "hello")
-	if res := receive(t, r); res.StatusCode != 204 {
+	apitest.Send(t, c, "hello")
+	if res := apitest.Receive(t, r); res.StatusCode != 204 {
 		t.Errorf("after 100: %d", res.StatusCode)
 	}
 }
 
 func TestSlowSenders(t *testing.T) {
 	const most = 400 * time.Millisecond
-	opt := Options{BodyTimeout: most, HeaderTimeout: most, IdleTimeout: most}
-	w := newWorld(t, opt)
-	addr := w.serve(t, opt)
+	w := newWorld(t, Options{BodyTimeout: most})
+	addr := w.serve(t, server.Options{HeaderTimeout: most, IdleTimeout: most})
 	var wg sync.WaitGroup
 	for name, c := range map[string]struct{ text, want string }{
 		"header":      {"PUT /kv/b/k HTTP/1.1\r\nHo", ""},
@@ -133,8 +103,8 @@ func TestSlowSenders(t *testing.T) {
 		"idle":        {"GET /livez HTTP/1.1\r\nHost: x\r\n\r\n", " 200 "},
 		"batch":       {"POST /batch HTTP/1.1\r\nHost: x\r\nContent-Length: 500\r\n\r\n{", `"status":408`},
 	} {
-		conn := dial(t, addr)
-		send1(t, conn, c.text)
+		conn := apitest.Dial(t, addr)
+		apitest.Send(t, conn, c.text)
 		wg.Go(func() {
 			answer, err := io.ReadAll(conn) // until the server closes
 			if err != nil {
@@ -158,7 +128,7 @@ func TestSlowSenders(t *testing.T) {
 func TestWorkLongerThanTheBodyTimeout(t *testing.T) {
 	opt := Options{BodyTimeout: 50 * time.Millisecond, GoneGrace: time.Millisecond}
 	w := newWorld(t, opt)
-	addr := w.serve(t, opt)
+	addr := w.serve(t, server.Options{})
 	w.kv.block = func(ctx context.Context) {
 		select {
 		case <-ctx.Done():
@@ -166,15 +136,15 @@ func TestWorkLongerThanTheBodyTimeout(t *testing.T) {
 		}
 	}
 	for _, head := range []string{"Content-Length: 5\r\n\r\nhello", "Transfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n"} {
-		c := dial(t, addr)
-		send1(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\n"+head)
-		if res := receive(t, bufio.NewReader(c)); res.StatusCode != 204 {
+		c := apitest.Dial(t, addr)
+		apitest.Send(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\n"+head)
+		if res := apitest.Receive(t, bufio.NewReader(c)); res.StatusCode != 204 {
 			t.Errorf("%q: %d", head, res.StatusCode)
 		}
 	}
-	c := dial(t, addr)
-	send1(t, c, "POST /batch HTTP/1.1\r\nHost: x\r\nContent-Length: 38\r\n\r\n"+`{"op":"get","bucket":"b","key":"none"}`)
-	body, _ := io.ReadAll(receive(t, bufio.NewReader(c)).Body)
+	c := apitest.Dial(t, addr)
+	apitest.Send(t, c, "POST /batch HTTP/1.1\r\nHost: x\r\nContent-Length: 38\r\n\r\n"+`{"op":"get","bucket":"b","key":"none"}`)
+	body, _ := io.ReadAll(apitest.Receive(t, bufio.NewReader(c)).Body)
 	if !bytes.Contains(body, []byte(`"status":404`)) {
 		t.Errorf("batch: %s", body)
 	}
@@ -183,21 +153,21 @@ func TestWorkLongerThanTheBodyTimeout(t *testing.T) {
 // A client that looks for an answer only after it has sent everything is told what was wrong.
 func TestTooLargeSentWhole(t *testing.T) {
 	w := newWorld(t, Options{})
-	addr := w.serve(t, Options{})
-	c := dial(t, addr)
+	addr := w.serve(t, server.Options{})
+	c := apitest.Dial(t, addr)
 	r := bufio.NewReader(c)
 	for range 2 {
-		send1(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 10485760\r\n\r\n"+strings.Repeat("x", 10<<20))
-		if res := receive(t, r); res.StatusCode != 413 {
+		apitest.Send(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 10485760\r\n\r\n"+strings.Repeat("x", 10<<20))
+		if res := apitest.Receive(t, r); res.StatusCode != 413 {
 			t.Errorf("%d, want 413", res.StatusCode)
 		}
 	}
-	send1(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\na00000\r\n"+strings.Repeat("x", 10<<20)+"\r\n0\r\n\r\n")
-	if res := receive(t, r); res.StatusCode != 413 {
+	apitest.Send(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\na00000\r\n"+strings.Repeat("x", 10<<20)+"\r\n0\r\n\r\n")
+	if res := apitest.Receive(t, r); res.StatusCode != 413 {
 		t.Errorf("chunked: %d, want 413", res.StatusCode)
 	}
-	send1(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nv")
-	if res := receive(t, r); res.StatusCode != 204 {
+	apitest.Send(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nv")
+	if res := apitest.Receive(t, r); res.StatusCode != 204 {
 		t.Errorf("the next request on the connection: %d", res.StatusCode)
 	}
 }
@@ -205,7 +175,7 @@ func TestTooLargeSentWhole(t *testing.T) {
 // A client that closes its sending side after the request, as nc -N does, is answered.
 func TestHalfClosed(t *testing.T) {
 	w := newWorld(t, Options{})
-	addr := w.serve(t, Options{})
+	addr := w.serve(t, server.Options{})
 	w.kv.block = func(ctx context.Context) {
 		select {
 		case <-ctx.Done():
@@ -218,8 +188,8 @@ func TestHalfClosed(t *testing.T) {
 		"POST /batch HTTP/1.1\r\nHost: x\r\nContent-Length: 38\r\n\r\n" + `{"op":"get","bucket":"b","key":"none"}`: `"status":404`,
 		"PUT /kv/b/half HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhe":                                        " 400 ",
 	} {
-		c := dial(t, addr)
-		send1(t, c, text)
+		c := apitest.Dial(t, addr)
+		apitest.Send(t, c, text)
 		if err := c.CloseWrite(); err != nil {
 			t.Fatal(err)
 		}
@@ -237,15 +207,15 @@ func TestHalfClosed(t *testing.T) {
 func TestClientGone(t *testing.T) {
 	opt := Options{GoneGrace: 10 * time.Millisecond}
 	w := newWorld(t, opt)
-	addr := w.serve(t, opt)
+	addr := w.serve(t, server.Options{})
 	entered, left := make(chan struct{}), make(chan struct{})
 	w.kv.block = func(ctx context.Context) {
 		close(entered)
 		<-ctx.Done()
 		close(left)
 	}
-	c := dial(t, addr)
-	send1(t, c, "GET /kv/b/k?timeout=60s HTTP/1.1\r\nHost: x\r\n\r\n")
+	c := apitest.Dial(t, addr)
+	apitest.Send(t, c, "GET /kv/b/k?timeout=60s HTTP/1.1\r\nHost: x\r\n\r\n")
 	<-entered
 	c.Close()
 	select {
@@ -261,16 +231,5 @@ func TestTimeoutParameter(t *testing.T) {
 	problemOf(t, w.want(504, "GET", "/kv/b/k?timeout=10ms", ""))
 	if p := problemOf(t, w.want(504, "PUT", "/kv/b/k?timeout=10ms", "v")); p.Outcome != "indeterminate" {
 		t.Errorf("%+v", p)
-	}
-}
-
-func TestHeaders(t *testing.T) {
-	w := newWorld(t, Options{})
-	addr := w.serve(t, Options{})
-	if res := raw(t, addr, "GET /kv/b/none HTTP/1.1\r\nHost: x\r\nX: "+strings.Repeat("x", 64<<10)+"\r\n\r\n"); res.StatusCode != 404 {
-		t.Errorf("a header of 64 KiB: %d", res.StatusCode)
-	}
-	if res := raw(t, addr, "GET /kv/b/k HTTP/1.1\r\nHost: x\r\nX: "+strings.Repeat("x", 200<<10)+"\r\n\r\n"); res.StatusCode != 431 {
-		t.Errorf("a header of 200 KiB: %d", res.StatusCode)
 	}
 }

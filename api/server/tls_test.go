@@ -1,20 +1,17 @@
-package api
+package server
 
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,121 +19,44 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/certs"
+	"github.com/dunlindb/dunlin/api/apitest"
 )
 
-// keys are the files of a cluster, as dunlin cert makes them, and what a client has of them.
-type keys struct {
-	t         testing.TB
-	dir       string
-	authority *certs.Authority
-	server    *certs.Server
-	client    *tls.Config // trusts the authority
-}
-
-func newKeys(t testing.TB) *keys {
-	t.Helper()
-	k := &keys{t: t, dir: t.TempDir()}
-	var err error
-	if k.authority, err = certs.OpenAuthority(k.dir); err != nil {
-		t.Fatal(err)
-	}
-	k.renew()
-	// Where clients may have certificates, the server writes nothing after the handshake, which a pipe without a buffer needs.
-	k.server, err = certs.NewServer(certs.Files{Cert: k.file("node.crt"), Key: k.file("node.key"), ClientCA: k.file("ca.crt")}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	ca, err := os.ReadFile(k.file("ca.crt"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	k.client = &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost"}
-	k.client.RootCAs.AppendCertsFromPEM(ca)
-	return k
-}
-
-func (k *keys) file(name string) string { return filepath.Join(k.dir, name) }
-
-func (k *keys) renew() {
-	k.t.Helper()
-	if err := k.authority.Node([]string{"localhost"}); err != nil {
-		k.t.Fatal(err)
-	}
-}
-
-// caller is a client that counts its connections.
-type caller struct {
-	*http.Client
-	dials atomic.Int64
-}
-
-// caller returns a client that reaches only this server, by HTTP/2 or HTTP/1.1.
-func (k *keys) caller(version int, dial func() (net.Conn, error)) *caller {
-	c := &caller{}
-	protocols := new(http.Protocols)
-	protocols.SetHTTP1(version == 1)
-	protocols.SetHTTP2(version == 2)
-	transport := &http.Transport{
-		TLSClientConfig: k.client.Clone(), Protocols: protocols, HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10},
-		DialContext: func(context.Context, string, string) (net.Conn, error) {
-			c.dials.Add(1)
-			return dial()
-		},
-	}
-	c.Client = &http.Client{Transport: transport}
-	k.t.Cleanup(transport.CloseIdleConnections)
-	return c
-}
-
-// get returns the status and the body.
-func (c *caller) get(path string) (string, error) {
-	res, err := c.Get("https://localhost" + path)
-	if err != nil {
-		return "", err
-	}
-	defer res.Body.Close()
-	body, err := io.ReadAll(res.Body)
-	return fmt.Sprintf("%s %d %s", res.Proto, res.StatusCode, body), err
-}
-
 // securePipes serves the handler over TLS in memory, until the test ends.
-func securePipes(t *testing.T, k *keys, opt Options, h http.Handler) *pipes {
-	p := &pipes{make(chan net.Conn), make(chan struct{})}
-	server := NewServer(opt, h)
-	go server.ServeTLS(p, k.server.Config())
+func securePipes(t *testing.T, k *apitest.Keys, opt Options, h http.Handler) *apitest.Pipes {
+	p := apitest.NewPipes()
+	server := New(opt, h)
+	go server.ServeTLS(p, k.Server.Config())
 	t.Cleanup(func() { server.Close() })
 	return p
 }
 
-func (p *pipes) connect() (net.Conn, error) { return p.dial(), nil }
-
 // A certificate is renewed, broken and mended while clients go on. None of their requests fails, and no connection ends.
 func TestCertificatesChangeUnderRequests(t *testing.T) {
-	w, k := newWorld(t, Options{}), newKeys(t)
+	w, k := newSite(), apitest.NewKeys(t)
 	w.put("/kv/b/k", "v")
-	l := listenHere(t)
-	server := NewServer(Options{}, w.handler)
+	l := apitest.Listen(t)
+	server := New(Options{}, w)
 	served := make(chan error, 1)
-	go func() { served <- server.ServeTLS(l, k.server.Config()) }()
+	go func() { served <- server.ServeTLS(l, k.Server.Config()) }()
 	dial := func() (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) }
 
 	var clients sync.WaitGroup
 	stop := make(chan struct{})
 	var answers [3]atomic.Int64
 	for _, version := range []int{1, 2} {
-		c := k.caller(version, dial)
+		c := k.Caller(version, dial)
 		clients.Go(func() {
 			for {
 				select {
 				case <-stop:
-					if version == 2 && c.dials.Load() != 1 { // an HTTP/1 client may take another one when the machine is busy
-						t.Errorf("HTTP/2 took %d connections", c.dials.Load())
+					if version == 2 && c.Dials.Load() != 1 { // an HTTP/1 client may take another one when the machine is busy
+						t.Errorf("HTTP/2 took %d connections", c.Dials.Load())
 					}
 					return
 				default:
 				}
-				if got, err := c.get("/kv/b/k"); err != nil || !strings.HasPrefix(got, fmt.Sprintf("HTTP/%d", version)) || !strings.HasSuffix(got, " 200 v") {
+				if got, err := c.Text("/kv/b/k"); err != nil || !strings.HasPrefix(got, fmt.Sprintf("HTTP/%d", version)) || !strings.HasSuffix(got, " 200 v") {
 					t.Errorf("HTTP/%d: %q, %v", version, got, err)
 					return
 				}
@@ -146,14 +66,14 @@ func TestCertificatesChangeUnderRequests(t *testing.T) {
 	}
 	serial := func() string {
 		t.Helper()
-		c, err := tls.Dial("tcp", l.Addr().String(), k.client)
+		c, err := tls.Dial("tcp", l.Addr().String(), k.Client)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close()
 		return c.ConnectionState().PeerCertificates[0].SerialNumber.String()
 	}
-	held, err := tls.Dial("tcp", l.Addr().String(), k.client)
+	held, err := tls.Dial("tcp", l.Addr().String(), k.Client)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +84,7 @@ func TestCertificatesChangeUnderRequests(t *testing.T) {
 		t.Helper()
 		before := serial()
 		write()
-		k.server.Look()
+		k.Server.Look()
 		from := [3]int64{1: answers[1].Load(), 2: answers[2].Load()}
 		for deadline := time.Now().Add(time.Minute); answers[1].Load() < from[1]+20 || answers[2].Load() < from[2]+20; {
 			if t.Failed() || time.Now().After(deadline) {
@@ -184,13 +104,13 @@ func TestCertificatesChangeUnderRequests(t *testing.T) {
 			t.Errorf("%s: a connection from before: %s, %v", what, res.Status, err)
 		}
 	}
-	change("renewed", k.renew, true)
+	change("renewed", k.Renew, true)
 	change("broken", func() {
-		if err := os.WriteFile(k.file("node.crt"), []byte("nonsense"), 0o600); err != nil {
+		if err := os.WriteFile(k.File("node.crt"), []byte("nonsense"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}, false)
-	change("mended", k.renew, true)
+	change("mended", k.Renew, true)
 	close(stop)
 	clients.Wait()
 	if err := server.Shutdown(t.Context()); err != nil {
@@ -204,26 +124,26 @@ func TestCertificatesChangeUnderRequests(t *testing.T) {
 // A handler finds who a client is by its certificate; without one it is nobody.
 func TestClientCertificateReachesTheHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newKeys(t)
+		k := apitest.NewKeys(t)
 		l := securePipes(t, k, Options{}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			for _, chain := range r.TLS.VerifiedChains {
 				fmt.Fprint(w, chain[0].Subject.CommonName)
 			}
 		}))
-		if err := k.authority.Client("ada"); err != nil {
+		if err := k.Authority.Client("ada"); err != nil {
 			t.Fatal(err)
 		}
-		ada, err := tls.LoadX509KeyPair(k.file("ada.crt"), k.file("ada.key"))
+		ada, err := tls.LoadX509KeyPair(k.File("ada.crt"), k.File("ada.key"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		for version, proto := range map[int]string{1: "HTTP/1.1", 2: "HTTP/2.0"} {
-			k.client.Certificates = nil
-			if got, err := k.caller(version, l.connect).get("/"); got != proto+" 200 " || err != nil {
+			k.Client.Certificates = nil
+			if got, err := k.Caller(version, l.Connect).Text("/"); got != proto+" 200 " || err != nil {
 				t.Errorf("nobody: %q, %v", got, err)
 			}
-			k.client.Certificates = []tls.Certificate{ada}
-			if got, err := k.caller(version, l.connect).get("/"); got != proto+" 200 ada" || err != nil {
+			k.Client.Certificates = []tls.Certificate{ada}
+			if got, err := k.Caller(version, l.Connect).Text("/"); got != proto+" 200 ada" || err != nil {
 				t.Errorf("ada: %q, %v", got, err)
 			}
 		}
@@ -237,7 +157,7 @@ func TestExpiredClientCertificatesNameNobody(t *testing.T) {
 		r := httptest.NewRequest("GET", "/", nil)
 		r.TLS = state
 		seen := -1
-		NewServer(Options{}, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { seen = len(r.TLS.VerifiedChains) })).
+		New(Options{}, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { seen = len(r.TLS.VerifiedChains) })).
 			Handler.ServeHTTP(httptest.NewRecorder(), r)
 		if seen != want || len(state.VerifiedChains) != 1 {
 			t.Errorf("%s left: the handler saw %d certificates, want %d; the connection has %d", left, seen, want, len(state.VerifiedChains))
@@ -247,13 +167,13 @@ func TestExpiredClientCertificatesNameNobody(t *testing.T) {
 
 func TestSlowHandshakesEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newKeys(t)
+		k := apitest.NewKeys(t)
 		l := securePipes(t, k, Options{}, http.NotFoundHandler())
-		silent, begun, deaf := l.dial(), l.dial(), l.dial()
-		send1(t, begun, "\x16\x03\x01")
+		silent, begun, deaf := l.Dial(), l.Dial(), l.Dial()
+		apitest.Send(t, begun, "\x16\x03\x01")
 		hello := make(chan []byte, 1)
 		near, far := net.Pipe()
-		go func() { _ = tls.Client(near, k.client).Handshake() }()
+		go func() { _ = tls.Client(near, k.Client).Handshake() }()
 		go func() {
 			b := make([]byte, 16<<10)
 			n, _ := far.Read(b)
@@ -280,22 +200,22 @@ func TestSlowHandshakesEnd(t *testing.T) {
 
 func TestIdleConnectionsOverTLS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, k := newWorld(t, Options{}), newKeys(t)
-		l := securePipes(t, k, Options{MaxConns: 3}, w.handler)
-		ask := func(c *caller, dials int64) {
+		w, k := newSite(), apitest.NewKeys(t)
+		l := securePipes(t, k, Options{MaxConns: 3}, w)
+		ask := func(c *apitest.Caller, dials int64) {
 			t.Helper()
-			if got, err := c.get("/livez"); err != nil || !strings.HasSuffix(got, " 200 ok\n") || c.dials.Load() != dials {
-				t.Errorf("%q, %v, after %d connections, want %d", got, err, c.dials.Load(), dials)
+			if got, err := c.Text("/livez"); err != nil || !strings.HasSuffix(got, " 200 ok\n") || c.Dials.Load() != dials {
+				t.Errorf("%q, %v, after %d connections, want %d", got, err, c.Dials.Load(), dials)
 			}
 		}
-		first, second, third := k.caller(1, l.connect), k.caller(2, l.connect), k.caller(2, l.connect)
-		for _, c := range []*caller{first, second, third} {
+		first, second, third := k.Caller(1, l.Connect), k.Caller(2, l.Connect), k.Caller(2, l.Connect)
+		for _, c := range []*apitest.Caller{first, second, third} {
 			ask(c, 1)
 			time.Sleep(time.Second)
 		}
 		ask(first, 1)
 		time.Sleep(time.Second)
-		ask(k.caller(2, l.connect), 1) // takes the place of the one that has been idle for longest
+		ask(k.Caller(2, l.Connect), 1) // takes the place of the one that has been idle for longest
 		time.Sleep(time.Second)
 		ask(first, 1)
 		ask(third, 1)
@@ -310,10 +230,10 @@ func TestIdleConnectionsOverTLS(t *testing.T) {
 // A client of HTTP/2 that takes nothing of one answer holds neither its place among the requests nor the other answers.
 func TestAnswersThatAreNotTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, k := newWorld(t, Options{}), newKeys(t)
+		w, k := newSite(), apitest.NewKeys(t)
 		w.put("/kv/b/big", strings.Repeat("x", 1<<20))
 		w.put("/kv/b/small", "v")
-		c := k.caller(2, securePipes(t, k, Options{}, w.handler).connect)
+		c := k.Caller(2, securePipes(t, k, Options{}, w).Connect)
 		stuck, err := c.Get("https://localhost/kv/b/big")
 		if err != nil {
 			t.Fatal(err)
@@ -321,15 +241,15 @@ func TestAnswersThatAreNotTaken(t *testing.T) {
 		defer stuck.Body.Close()
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		if n := w.flight(); n != 1 {
+		if n := w.inFlight.Load(); n != 1 {
 			t.Errorf("%d requests in flight, want the one that is stuck", n)
 		}
-		if got, err := c.get("/kv/b/small"); got != "HTTP/2.0 200 v" || err != nil || c.dials.Load() != 1 {
-			t.Errorf("beside it: %q, %v, %d connections", got, err, c.dials.Load())
+		if got, err := c.Text("/kv/b/small"); got != "HTTP/2.0 200 v" || err != nil || c.Dials.Load() != 1 {
+			t.Errorf("beside it: %q, %v, %d connections", got, err, c.Dials.Load())
 		}
 		time.Sleep(2 * time.Minute)
 		synctest.Wait()
-		if n := w.flight(); n != 0 {
+		if n := w.inFlight.Load(); n != 0 {
 			t.Errorf("%d requests in flight for ever", n)
 		}
 		if n, err := io.Copy(io.Discard, stuck.Body); err == nil {
@@ -341,9 +261,9 @@ func TestAnswersThatAreNotTaken(t *testing.T) {
 // A slow client of HTTP/2 gets its whole answer.
 func TestSlowReadersOfHTTP2(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, k := newWorld(t, Options{}), newKeys(t)
+		w, k := newSite(), apitest.NewKeys(t)
 		w.put("/kv/b/big", strings.Repeat("x", 1<<20))
-		res, err := k.caller(2, securePipes(t, k, Options{}, w.handler).connect).Get("https://localhost/kv/b/big")
+		res, err := k.Caller(2, securePipes(t, k, Options{}, w).Connect).Get("https://localhost/kv/b/big")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -357,11 +277,14 @@ func TestSlowReadersOfHTTP2(t *testing.T) {
 // The unread bodies of requests that wait for their turn leave room on the connection for the body of the admitted one.
 func TestWaitingBodiesOfHTTP2StarveNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, k := newWorld(t, Options{MaxInFlight: 1}), newKeys(t)
-		c := k.caller(2, securePipes(t, k, Options{}, w.handler).connect)
-		if _, err := c.get("/livez"); err != nil { // all requests share this connection
+		w, k := newSite(), apitest.NewKeys(t)
+		c := k.Caller(2, securePipes(t, k, Options{}, w).Connect)
+		if _, err := c.Text("/livez"); err != nil { // all requests share this connection
 			t.Fatal(err)
 		}
+		turn := make(chan struct{}, 1)
+		w.before = func() { turn <- struct{}{} }
+		w.after = func() { <-turn }
 		value := strings.Repeat("x", 200_000)
 		var puts sync.WaitGroup
 		for range maxStreams {

@@ -1,4 +1,4 @@
-package api
+package server
 
 import (
 	"bytes"
@@ -13,14 +13,13 @@ import (
 	"github.com/dunlindb/dunlin/api/web"
 )
 
-// net/http answers by itself, in plain text, a request that it cannot read, and no handler hears of it. answerUnread prepares a
-// server to have these answers replaced by problems on the connections of an answeredListener. It is called once for a server,
-// when the server's ConnState is set.
+// answerUnread makes a server answer unreadable requests with problems, on the connections of an answeredListener. net/http refuses
+// such requests in plain text, without calling a handler. Call answerUnread once, after setting the server's ConnState.
 func answerUnread(s *http.Server) {
 	next := s.ConnState
 	s.ConnState = func(c net.Conn, state http.ConnState) {
 		if own, ok := c.(*answeredConn); ok {
-			own.first = true // no state begins within an answer
+			own.first = true // the state never changes within an answer
 			c = own.Conn
 		}
 		next(c, state)
@@ -38,13 +37,13 @@ func (l *answeredListener) Accept() (net.Conn, error) {
 	return &answeredConn{Conn: c}, nil
 }
 
-// answeredConn is a connection on which net/http answers.
+// answeredConn replaces net/http's own refusals by problems.
 type answeredConn struct {
 	net.Conn
 	first bool // the next Write begins the answer to a request
 }
 
-// Write sends an answer of a handler as it is.
+// Write passes a handler's answer on unchanged.
 func (c *answeredConn) Write(b []byte) (int, error) {
 	first := c.first
 	c.first = false
@@ -62,13 +61,13 @@ const afterRefusal = 500 * time.Millisecond
 
 // refuse answers, and ends the connection, which net/http closes next.
 func (c *answeredConn) refuse(p *web.Problem) error {
-	h := http.Header{"Connection": {"close"}, headerSniff: {"nosniff"}, "Date": {time.Now().UTC().Format(http.TimeFormat)}}
+	h := http.Header{"Connection": {"close"}, "X-Content-Type-Options": {"nosniff"}, "Date": {time.Now().UTC().Format(http.TimeFormat)}}
 	p.SetHeader(h)
 	body := web.JSONLine(p.NothingStored())
 	h.Set("Content-Length", strconv.Itoa(len(body)))
 	var out bytes.Buffer
 	fmt.Fprintf(&out, "HTTP/1.1 %d %s\r\n", p.Status, http.StatusText(p.Status))
-	must(h.Write(&out))
+	_ = h.Write(&out) // a buffer takes everything
 	out.WriteString("\r\n")
 	out.Write(body)
 	if _, err := c.Conn.Write(out.Bytes()); err != nil {
@@ -83,7 +82,7 @@ func (c *answeredConn) refuse(p *web.Problem) error {
 // CloseWrite half-closes, which net/http does before it drops a client that still sends.
 func (c *answeredConn) CloseWrite() error { return closeWrite(c.Conn) }
 
-// problemOfServer tells an answer that net/http made by itself from one of a handler, and says it anew: nil for the latter.
+// problemOfServer returns the problem for a refusal that net/http wrote itself. For a handler's answer it returns nil.
 func problemOfServer(answer []byte) *web.Problem {
 	if !bytes.HasPrefix(answer, []byte("HTTP/1.1 4")) && !bytes.HasPrefix(answer, []byte("HTTP/1.1 5")) {
 		return nil

@@ -1,4 +1,4 @@
-package api
+package server
 
 import (
 	"bufio"
@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/api/apitest"
 )
 
 const (
@@ -33,7 +35,7 @@ func TestManyIdleConnections(t *testing.T) {
 		t.Skipf("needs %d open files, the hard limit (ulimit -Hn) is %d", idleConns+200, rl.Cur)
 	}
 	opt := Options{IdleTimeout: time.Hour, MaxConns: idleConns + 100} // none may close because this machine is slow
-	w := newWorld(t, opt)
+	w := newSite()
 	addr := w.serve(t, opt)
 	var before, after runtime.MemStats
 	runtime.GC()
@@ -46,7 +48,7 @@ func TestManyIdleConnections(t *testing.T) {
 	if each > 40<<10 {
 		t.Errorf("an idle connection costs %d bytes", each)
 	}
-	if res := raw(t, addr, "GET /kv/b/none HTTP/1.1\r\nHost: x\r\n\r\n"); res.StatusCode != 404 {
+	if res := askAt(t, addr, "GET /kv/b/none HTTP/1.1\r\nHost: x\r\n\r\n"); res.StatusCode != 404 {
 		t.Errorf("beside them: %d", res.StatusCode)
 	}
 	hold()
@@ -96,12 +98,12 @@ func TestIdleClients(t *testing.T) {
 	}
 	conns := make([]*net.TCPConn, idleConns)
 	for i := range conns {
-		conns[i] = dial(t, addr)
+		conns[i] = apitest.Dial(t, addr)
 		// A reset at the end: 10,000 ports that wait are too many for the next run.
 		if err := conns[i].SetLinger(0); err != nil {
 			t.Fatal(err)
 		}
-		send1(t, conns[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n")
+		apitest.Send(t, conns[i], "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n")
 		if n, err := conns[i].Read(make([]byte, 512)); err != nil || n == 0 {
 			t.Fatalf("connection %d: %v", i, err)
 		}

@@ -1,4 +1,4 @@
-package api
+package server
 
 import (
 	"net/http"
@@ -7,14 +7,14 @@ import (
 	"github.com/dunlindb/dunlin/api/web"
 )
 
-// piece is how much of an answer a client of HTTP/2 must take in time.
+// piece is how much of an answer an HTTP/2 client must take within one deadline.
 const piece = 16 << 10
 
-// takenInTime ends the answer to a client of HTTP/2 that takes nothing of it. Such a client may go on with the other answers of its
-// connection, so clientConn.Write does not notice. Between two writes of an answer, a batch may wait for the next line and then
-// for its operation, so the client has this time as well.
-func takenInTime(next http.Handler, opt Options) http.Handler {
-	most := opt.WriteTimeout + opt.BodyTimeout + web.MaxTimeout
+// withStreamDeadlines ends an HTTP/2 answer that its client does not read. The client may go on reading other answers of the same
+// connection, so clientConn.Write does not notice. A deadline also runs between two writes, while a batch waits for its next line
+// and for that line's operation, so it includes these times.
+func withStreamDeadlines(next http.Handler, stall time.Duration) http.Handler {
+	most := stall + web.BodyTimeout + web.MaxTimeout
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor == 2 {
 			w = &stream{w, most}
@@ -23,7 +23,7 @@ func takenInTime(next http.Handler, opt Options) http.Handler {
 	})
 }
 
-// stream is an answer by HTTP/2.
+// stream writes an HTTP/2 answer.
 type stream struct {
 	http.ResponseWriter
 	most time.Duration
@@ -32,7 +32,7 @@ type stream struct {
 // Unwrap lets http.ResponseController reach the connection.
 func (s *stream) Unwrap() http.ResponseWriter { return s.ResponseWriter }
 
-// Write waits until the client has taken all but the last few bytes. These are sent when the handler is done, by the same deadline.
+// Write waits until the client has taken all but the last few bytes. net/http sends those after the handler, within the same deadline.
 func (s *stream) Write(b []byte) (written int, err error) {
 	for {
 		if err := http.NewResponseController(s.ResponseWriter).SetWriteDeadline(time.Now().Add(s.most)); err != nil {

@@ -1,4 +1,4 @@
-package api
+package server
 
 import (
 	"crypto/tls"
@@ -19,8 +19,8 @@ const (
 	leastIdle = time.Second
 )
 
-// maxConns is how many connections a process takes that may open so many files. The store, which opens a file for each 64 MiB
-// of values, and the connections between nodes have the other half.
+// maxConns returns the limit of connections for a limit of open files. The other half of the files is left to the store, which opens
+// one for each 64 MiB of values, and to the connections between nodes.
 func maxConns(files uint64) int { return int(max(1, min(files/2, mostConns))) }
 
 // connLimit bounds the open connections of a server. When a client connects and there is no room, the connection that has
@@ -76,7 +76,7 @@ func (l *limitedListener) Close() error {
 	return l.Listener.Close()
 }
 
-// makeRoom closes the longest idle connection if there is no room. It returns after what time to try again.
+// makeRoom closes the longest idle connection if there is no room. It returns how long to wait before the next try.
 func (l *connLimit) makeRoom() time.Duration {
 	if len(l.slots) < cap(l.slots) {
 		return leastIdle
@@ -99,7 +99,7 @@ func (l *connLimit) makeRoom() time.Duration {
 	return leastIdle
 }
 
-// closeIdle closes the connections that have been idle for so long.
+// closeIdle closes the connections that have been idle for least or longer.
 func (l *connLimit) closeIdle(least time.Duration) {
 	l.mu.Lock()
 	var idle []*clientConn
@@ -165,7 +165,7 @@ func (c *clientConn) Write(b []byte) (written int, err error) {
 	}
 }
 
-// allowStall gives the client limit.stall to take more. It reports whether that is the end of all time that there is.
+// allowStall gives the client limit.stall to take more. It reports whether the write deadline ends that time early.
 func (c *clientConn) allowStall() (last bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -176,12 +176,12 @@ func (c *clientConn) allowStall() (last bool, err error) {
 	return last, c.Conn.SetWriteDeadline(deadline)
 }
 
-// SetWriteDeadline bounds each Write. TLS bounds its handshake and its goodbye by this.
+// SetWriteDeadline bounds each Write. TLS uses it for the handshake and the closing alert.
 func (c *clientConn) SetWriteDeadline(t time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.until = t; t.IsZero() {
-		return nil // the next Write sets its own, and one that is under way has its own
+		return nil // each Write sets a deadline of its own
 	}
 	return c.Conn.SetWriteDeadline(t)
 }
@@ -195,7 +195,7 @@ func (c *clientConn) SetDeadline(t time.Time) error {
 // the connection and lose the answer.
 func (c *clientConn) CloseWrite() error { return closeWrite(c.Conn) }
 
-// closeWrite half-closes a connection, if it can be.
+// closeWrite half-closes a connection, if it supports that.
 func closeWrite(c net.Conn) error {
 	if half, ok := c.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()

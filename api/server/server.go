@@ -1,6 +1,7 @@
-package api
+package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"log"
@@ -12,9 +13,9 @@ import (
 )
 
 const (
-	// maxHeader is above the longest context that is given out, so that every client can send it back.
+	// maxHeader has room for the longest context that any release gives out.
 	maxHeader = 96 << 10
-	// maxFrame is what an idle connection of HTTP/2 may keep in memory.
+	// maxFrame bounds the memory of an idle HTTP/2 connection.
 	maxFrame = 16 << 10
 	// The requests of one HTTP/2 connection share its window, and a request that waits for its turn reads no body. So the windows of
 	// all streams must fit into that of the connection, which net/http wants below 4 MiB.
@@ -23,18 +24,33 @@ const (
 	connWindow   = (maxStreams + 1) * streamWindow
 )
 
-// Server answers clients over HTTP/1.1, and over TLS by HTTP/2 as well, with the bounds of its options on what a client may take:
-// time for a handshake, a header, a body, an answer, and between requests, and how many connections.
+// Options are the limits of a server. The zero value of each means its default.
+type Options struct {
+	HeaderTimeout time.Duration // for a client to send a request's header; 10 s
+	IdleTimeout   time.Duration // between requests of one connection; 2 min
+	WriteTimeout  time.Duration // for a client to take some more bytes of an answer; 60 s
+	MaxConns      int           // open connections; half of the files that the process may open, at most 16384
+}
+
+func (o Options) withDefaults() Options {
+	o.HeaderTimeout = cmp.Or(o.HeaderTimeout, 10*time.Second)
+	o.IdleTimeout = cmp.Or(o.IdleTimeout, 2*time.Minute)
+	o.WriteTimeout = cmp.Or(o.WriteTimeout, time.Minute)
+	o.MaxConns = cmp.Or(o.MaxConns, maxConns(openFiles()))
+	return o
+}
+
+// Server is an [http.Server] with the limits of Options.
 type Server struct {
 	*http.Server
 	limit *connLimit
 }
 
-// NewServer returns a server that listens nowhere yet.
-func NewServer(opt Options, h http.Handler) *Server {
+// New returns a server that listens nowhere yet.
+func New(opt Options, h http.Handler) *Server {
 	opt = opt.withDefaults()
 	s := &Server{limit: newConnLimit(opt.MaxConns, opt.WriteTimeout), Server: &http.Server{
-		Handler:           withoutExpired(takenInTime(h, opt)),
+		Handler:           withoutExpired(withStreamDeadlines(h, opt.WriteTimeout)),
 		ReadHeaderTimeout: opt.HeaderTimeout,
 		IdleTimeout:       opt.IdleTimeout,
 		MaxHeaderBytes:    maxHeader,
@@ -54,14 +70,14 @@ func (s *Server) Serve(l net.Listener) error {
 	return s.Server.Serve(&answeredListener{s.limit.listener(l)})
 }
 
-// ServeTLS is Serve for clients over TLS, beside those of Serve. If a client has a certificate of an authority that config names, it
-// is the first of a chain in the request's TLS.VerifiedChains, and its common name is the user.
+// ServeTLS is Serve over TLS. Both may run at once, and share the limit of connections. A handler finds a client's valid certificate
+// in the request's TLS.VerifiedChains.
 func (s *Server) ServeTLS(l net.Listener, config *tls.Config) error {
 	return s.Server.Serve(tls.NewListener(s.limit.listener(l), config))
 }
 
-// Shutdown is that of [http.Server], but waits at most a second, and not five, for the first request of a connection. Browsers and load
-// balancers connect ahead of requests that they may never make.
+// Shutdown stops the server gracefully. It waits one second for the first request of a connection, where [http.Server] waits five:
+// browsers and load balancers open connections that they may never use.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.limit.closeIdle(leastIdle)
 	rest := time.AfterFunc(leastIdle, func() { s.limit.closeIdle(0) })
@@ -82,8 +98,8 @@ func withoutExpired(next http.Handler) http.Handler {
 	})
 }
 
-// serverLog takes the log of net/http. Load balancers that only look whether the port is open fail a handshake each time, so failed
-// handshakes are logged at the level debug.
+// serverLog passes the log of net/http to slog. Failed handshakes have the level debug, since each port check of a load balancer
+// causes one.
 type serverLog struct{}
 
 func (serverLog) Write(line []byte) (int, error) {
