@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,72 +11,30 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
-	"golang.org/x/sync/singleflight"
 
+	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/admission"
-	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/ring"
 )
 
-// Buckets keeps bucket properties; buckets.Registry satisfies it.
-type Buckets interface {
-	// Get returns a bucket's properties; it is called for every request.
-	Get(bucket string) buckets.Properties
-	// Set changes them and returns the live members that have not confirmed.
-	Set(ctx context.Context, bucket string, patch buckets.Patch) (missing []ring.NodeID, err error)
-	// Names returns the buckets that have properties, sorted.
-	Names() []string
-	// Held returns the buckets in which live members have, or had, keys, and the nodes that reported theirs.
-	Held(ctx context.Context) (names []string, heard []ring.NodeID)
-}
-
-// Cluster knows the members of the cluster, and which of them answer.
-type Cluster interface {
-	// Ready returns nil when this node may serve, otherwise the reason why not.
-	Ready() error
-	// Degraded lists what this node refuses although it is ready, one line each.
-	Degraded() []string
-	// Ring returns the ownership map that reads use. Before the node is ready, it may be nil.
-	Ring() *ring.Ring
-	// Epochs returns all live epochs: Ring's and, while the layout changes, newer and older ones. Before the node is ready, it
-	// may be nil.
-	Epochs() *ring.Epochs
-	// Members returns the members and every other node that is known, in the order to show them.
-	Members() []Member
-	Alive(id ring.NodeID) bool
-	// Name returns a node's name, or "" when it is not known.
-	Name(id ring.NodeID) string
-}
-
-// Member is one node as others see it.
-type Member struct {
-	ID                ring.NodeID
-	Name              string
-	HTTP, RPC, Gossip string // addresses, host:port; "" where unknown
-	Zone              string
-	Weight            int
-	State             string
-	Alive             bool
-	Epoch             uint64 // newest that it published
-}
-
 // Deps are what the interface is built on. All but Log and Now are required.
 type Deps struct {
 	KV         *kv.Service
-	Buckets    Buckets
+	Buckets    admin.Buckets
 	Access     *access.Registry // the users and their credentials
-	Cluster    Cluster
+	Cluster    admin.Cluster
 	Explain    Explainer
-	Healing    Healing
-	Membership Membership
+	Healing    admin.Healing
+	Membership admin.Membership
 	// Measured returns what this node has measured of its reads and writes.
 	Measured func() staleness.Report
 	// Peers carries questions to other nodes.
-	Peers   Peers
+	Peers   admin.Peers
 	Self    ring.NodeID
 	Name    string // of this node
 	Version string // of the program
@@ -163,10 +120,8 @@ type api struct {
 	metrics   *metrics
 	admission *admission.Queue
 	origins   *http.CrossOriginProtection
-	overviews singleflight.Group
-	forecast  atomic.Pointer[forecast] // the latest; nil: none yet
-	asClient  *http.Client             // asks other nodes as their clients do, never through a proxy
-	exporter  http.Handler             // of the metrics, to Prometheus
+	admin     *admin.API
+	exporter  http.Handler // of the metrics, to Prometheus
 	layouts   atomic.Pointer[ring.Epochs]
 	required  atomic.Bool  // clients need credentials, except for /livez and /readyz
 	spooled   atomic.Int64 // bytes in the spools of all batches
@@ -204,10 +159,10 @@ func New(d Deps, opt Options) (*Handler, error) {
 		d.Log = slog.Default()
 	}
 	a := &api{deps: d, opt: opt, log: d.Log, refusals: rate{perSecond: refusalsPerSecond}, admission: admission.New(opt.MaxInFlight), origins: http.NewCrossOriginProtection(),
-		asClient: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}},
 		exporter: promhttp.HandlerFor(d.Registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4})}
 	a.timeouts = web.Timeouts{Body: opt.BodyTimeout, Gone: opt.GoneGrace}
 	a.required.Store(opt.Required)
+	a.admin = a.newAdmin()
 	for _, origin := range opt.TrustedOrigins {
 		if err := a.origins.AddTrustedOrigin(origin); err != nil {
 			return nil, fmt.Errorf("api: %w", err)
@@ -220,8 +175,22 @@ func New(d Deps, opt Options) (*Handler, error) {
 	return &Handler{a.outermost(a.router()), a}, nil
 }
 
+func (a *api) newAdmin() *admin.API {
+	d := a.deps
+	return admin.New(admin.Deps{
+		Self: d.Self, Name: d.Name, Version: d.Version,
+		Buckets: d.Buckets, Access: d.Access, Cluster: d.Cluster, Healing: d.Healing, Membership: d.Membership, Peers: d.Peers, Measured: d.Measured,
+		Epochs: a.epochs, NameOf: a.nameOf, Judge: a.judge,
+		Credentials: func() (bool, string) { return a.required.Load(), a.exposed() },
+		R:           a.opt.R, W: a.opt.W, DefaultTimeout: a.opt.DefaultTimeout, Timeouts: a.timeouts, Log: d.Log,
+	})
+}
+
 // Handler answers the requests of all routes.
 type Handler struct {
 	http.Handler
 	api *api
 }
+
+// Handlers returns the handlers of other nodes' calls, by endpoint.
+func (h *Handler) Handlers() map[string]peer.Handler { return h.api.admin.Endpoints() }

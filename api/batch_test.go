@@ -251,10 +251,10 @@ func TestBatchStreams(t *testing.T) {
 // A parameter of a batch is judged by the buckets that its client may read: another one may have more replicas.
 func TestABatchDoesNotTellTheReplicasOfOthers(t *testing.T) {
 	w := newWorld(t, Options{Required: true})
-	l := w.cluster.ring.Layout()
+	l := w.Cluster.Current.Layout()
 	l.N, l.Buckets = 1, []ring.BucketN{{Bucket: "b", N: 2}, {Bucket: "hidden", N: 3}}
 	var err error
-	if w.cluster.ring, err = ring.New(l, 1); err != nil {
+	if w.Cluster.Current, err = ring.New(l, 1); err != nil {
 		t.Fatal(err)
 	}
 	credentials := w.credentials()

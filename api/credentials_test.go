@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/internal/access"
 )
 
@@ -117,7 +118,7 @@ func TestANodeCanBeClosedWhileItAnswers(t *testing.T) {
 	w.want(404, "GET", "/kv/b/k", "")
 	w.handler.RequireCredentials()
 	w.want(401, "GET", "/kv/b/k", "")
-	operator := access.OperatorCredential(clusterSecret, w.clock)
+	operator := access.OperatorCredential(apitest.Secret, w.clock)
 	if text := w.with(operator, "GET", "/readyz?verbose", "").Body.String(); text != "ok\n" {
 		t.Error(text)
 	}

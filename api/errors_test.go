@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/ring"
@@ -22,8 +23,8 @@ func TestQuorumErrors(t *testing.T) {
 		w.kv.err = fmt.Errorf("wrapped: %w", &coordinator.QuorumError{
 			Kind: kind, Parameter: "w", Required: 2, Acked: 1, N: 3, Outcome: coordinator.Indeterminate, Reason: "two are down",
 			Replicas: []coordinator.ReplicaOutcome{
-				{Node: selfID, Role: "primary", Outcome: "fsynced"},
-				{Node: otherID, Role: "primary", Outcome: "down", Detail: "refused"},
+				{Node: apitest.Self, Role: "primary", Outcome: "fsynced"},
+				{Node: apitest.Other, Role: "primary", Outcome: "down", Detail: "refused"},
 				{Node: ring.NodeID{7}, Role: "fallback", Outcome: "timeout"},
 			},
 		})
@@ -67,7 +68,7 @@ func TestRefusedWrites(t *testing.T) {
 
 func TestOtherErrors(t *testing.T) {
 	w := newWorld(t, Options{})
-	for err, want := range map[error]int{coordinator.ErrCorrupt: 503, context.DeadlineExceeded: 504, errBroken: 500} {
+	for err, want := range map[error]int{coordinator.ErrCorrupt: 503, context.DeadlineExceeded: 504, apitest.ErrBroken: 500} {
 		w.kv.err = err
 		if p := problemOf(t, w.want(want, "PUT", "/kv/b/k", "v")); p.Outcome != "indeterminate" {
 			t.Errorf("%v: %+v", err, p)
@@ -93,7 +94,7 @@ func TestSiblingCap(t *testing.T) {
 
 func TestNotReady(t *testing.T) {
 	w := newWorld(t, Options{})
-	w.cluster.ready = errors.New("waiting for founders n2, n3")
+	w.Cluster.NotReady = errors.New("waiting for founders n2, n3")
 	for _, c := range [][2]string{
 		{"GET", "/kv/b/k"}, {"PUT", "/kv/b/k"}, {"DELETE", "/kv/b/k"}, {"GET", "/kv/b"}, {"POST", "/kv/b"}, {"POST", "/batch"},
 		{"GET", "/buckets"}, {"PUT", "/buckets/b"}, {"GET", "/cluster/ring"}, {"GET", "/readyz"},
@@ -107,11 +108,11 @@ func TestNotReady(t *testing.T) {
 			t.Errorf("%s %s: outcome %q", c[0], c[1], p.Outcome)
 		}
 	}
-	w.cluster.ring = nil
+	w.Cluster.Current = nil
 	for _, path := range []string{"/livez", "/version", "/metrics", "/cluster/members"} {
 		w.want(200, "GET", path, "")
 	}
-	w.cluster.ready = nil
+	w.Cluster.NotReady = nil
 	w.want(503, "GET", "/kv/b/k", "") // no layout all the same
 }
 

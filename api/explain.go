@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"encoding/hex"
 	"net/http"
 
@@ -8,6 +9,11 @@ import (
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/vclock"
 )
+
+// Explainer asks every member what it holds of a key.
+type Explainer interface {
+	Explain(ctx context.Context, bucket, key string) ([]coordinator.Explanation, error)
+}
 
 type heldJSON struct {
 	Found    bool              `json:"found"`

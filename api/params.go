@@ -74,6 +74,9 @@ func (n replicas) quorum(q web.Query, name, bucket, node string) (kv.Quorum, *we
 	return askedFor(s, k), nil
 }
 
+// maxStaleness bounds the parameter max_staleness.
+const maxStaleness = time.Hour
+
 // reading is how to read, resolved.
 type reading struct {
 	kv.ReadOptions
@@ -94,7 +97,10 @@ func (a *api) reading(q web.Query, props buckets.Properties, n replicas) (c read
 		if _, given := q.Get("r"); given {
 			return c, web.BadParameter("max_staleness", "max_staleness chooses r; give one of them")
 		}
-		c.R, c.chosen = a.cheapest(within, n.n), true
+		c.R, c.chosen = majorityOf(n.n), true
+		if r, ok := a.admin.LeastR(within, n.n); ok {
+			c.R = kv.Quorum{Count: r, Word: r}
+		}
 	}
 	if c.PR, p = q.Number("pr", 0, 0, n.n); p != nil {
 		return c, p

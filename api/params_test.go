@@ -1,6 +1,7 @@
 package api
 
 import (
+	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -11,6 +12,7 @@ import (
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/ring"
 )
 
 func TestBadParameters(t *testing.T) {
@@ -203,4 +205,43 @@ func FuzzPath(f *testing.F) {
 			t.Fatalf("%q: %d", target, rec.Code)
 		}
 	})
+}
+
+// While n is being changed a request is checked against what reads go by, and a bucket's r and w may be for either.
+func TestBucketWhileItsNChanges(t *testing.T) {
+	w := newWorld(t, Options{})
+	l, err := w.Cluster.Current.Layout().Next(ring.Change{
+		BucketN: map[string]int{"b": 5}, Join: []ring.Member{{ID: ring.NodeID{8}, Name: "n8", Weight: 1}, {ID: ring.NodeID{9}, Name: "n9", Weight: 1}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if w.Cluster.Next, err = ring.New(l, 3); err != nil {
+		t.Fatal(err)
+	}
+	var j struct {
+		N     int
+		ReadN int `json:"n_of_reads"`
+	}
+	if err := json.Unmarshal(w.want(200, "GET", "/buckets/b", "").Body.Bytes(), &j); err != nil || j.N != 5 || j.ReadN != 3 {
+		t.Errorf("%+v, %v", j, err)
+	}
+	w.want(200, "PUT", "/buckets/b", `{"w":4}`)
+	w.put("/kv/b/k", "v")
+	if got := w.kv.lastPut(); got.W != 4 {
+		t.Errorf("w=%d, want the bucket's", got.W)
+	}
+	w.want(400, "PUT", "/kv/b/k?w=4", "v")
+	w.want(400, "PUT", "/kv/other/k?w=4", "v")
+	w.put("/kv/b/k?w=all", "v")
+	if got := w.kv.lastPut(); got.W != coordinator.All {
+		t.Errorf("w=%d, want all", got.W)
+	}
+	w.Cluster.Current, w.Cluster.Next = w.Cluster.Next, nil
+	w.put("/kv/b/k?w=5", "v")
+	w.want(400, "PUT", "/kv/other/k?w=4", "v")
+	res := w.want(200, "POST", "/batch?w=5", `{"op":"put","bucket":"b","key":"k","value":"v"}`+"\n"+`{"op":"put","bucket":"other","key":"k","value":"v"}`+"\n")
+	if lines := strings.Split(strings.TrimSpace(res.Body.String()), "\n"); len(lines) != 2 || !strings.Contains(lines[0], `"status":204`) || !strings.Contains(lines[1], `"status":400`) {
+		t.Errorf("a batch: %s", res.Body)
+	}
 }

@@ -25,7 +25,7 @@ func TestARevokedTokenEndsWaitingRequests(t *testing.T) {
 			}()
 		}
 		synctest.Wait()
-		if _, err := w.access.Revoke(t.Context(), "admin-all", ""); err != nil {
+		if _, err := w.Access.Revoke(t.Context(), "admin-all", ""); err != nil {
 			t.Fatal(err)
 		}
 		before := w.kv.written()
@@ -61,7 +61,7 @@ func TestARevokedTokenEndsRequestsWithSlowBodies(t *testing.T) {
 		credential := w.credentials()['A']
 		part := strings.SplitN(request, " ", 3)
 		r := httptest.NewRequest(part[0], part[1], &onRead{strings.NewReader(part[2]), func() {
-			if _, err := w.access.Revoke(t.Context(), "admin-all", access.TokenID(credential)); err != nil {
+			if _, err := w.Access.Revoke(t.Context(), "admin-all", access.TokenID(credential)); err != nil {
 				t.Error(err)
 			}
 		}})

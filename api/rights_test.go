@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 )
@@ -76,10 +77,10 @@ var admitted = map[string]string{
 func (w *world) credentials() map[rune]string {
 	w.t.Helper()
 	add := func(user string, life time.Duration, grants ...access.Grant) string {
-		if _, err := w.access.SetUser(w.t.Context(), user, grants); err != nil {
+		if _, err := w.Access.SetUser(w.t.Context(), user, grants); err != nil {
 			w.t.Fatal(err)
 		}
-		credential, _, err := w.access.AddToken(w.t.Context(), user, life)
+		credential, _, err := w.Access.AddToken(w.t.Context(), user, life)
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -87,7 +88,7 @@ func (w *world) credentials() map[rune]string {
 	}
 	everything := access.Grant{Pattern: "*", Right: access.Admin}
 	all := map[rune]string{'-': "", 'e': add("late", time.Minute, everything), 'v': add("gone", 0, everything)}
-	if _, err := w.access.Revoke(w.t.Context(), "gone", access.TokenID(all['v'])); err != nil {
+	if _, err := w.Access.Revoke(w.t.Context(), "gone", access.TokenID(all['v'])); err != nil {
 		w.t.Fatal(err)
 	}
 	w.clock = w.clock.Add(10 * time.Minute)
@@ -98,7 +99,7 @@ func (w *world) credentials() map[rune]string {
 		all[rune("rwa"[i])] = add(right.String()+"-b", 0, access.Grant{Pattern: "b", Right: right})
 		all[rune("RWA"[i])] = add(right.String()+"-all", 0, access.Grant{Pattern: "*", Right: right})
 	}
-	all['O'] = access.OperatorCredential(clusterSecret, w.clock)
+	all['O'] = access.OperatorCredential(apitest.Secret, w.clock)
 	return all
 }
 
@@ -185,7 +186,7 @@ func TestEveryRouteWithEveryCredential(t *testing.T) {
 func (w *world) changes() int {
 	w.kv.mu.Lock()
 	defer w.kv.mu.Unlock()
-	return len(w.kv.puts) + len(w.kv.gets) + len(w.kv.lists) + len(w.membership.applied)
+	return len(w.kv.puts) + len(w.kv.gets) + len(w.kv.lists) + len(w.Membership.Applied)
 }
 
 // A route for which nobody decided admits nobody.
@@ -279,7 +280,7 @@ func TestARevokedTokenEndsABatch(t *testing.T) {
 	credential := w.credentials()['w']
 	w.kv.block = func(context.Context) {
 		w.kv.block = nil
-		if _, err := w.access.Revoke(t.Context(), "write-b", ""); err != nil {
+		if _, err := w.Access.Revoke(t.Context(), "write-b", ""); err != nil {
 			t.Error(err)
 		}
 	}
@@ -322,8 +323,8 @@ func TestTheAdminOfABucketDoesNotChangeItsReplicas(t *testing.T) {
 			t.Errorf("%s: %d %s", body, res.Code, res.Body)
 		}
 	}
-	if len(w.membership.applied) != 0 {
-		t.Errorf("%+v", w.membership.applied)
+	if len(w.Membership.Applied) != 0 {
+		t.Errorf("%+v", w.Membership.Applied)
 	}
 	if res := w.with(credentials['A'], "PUT", "/buckets/b", `{"n":2}`); res.Code != 202 {
 		t.Errorf("%d %s", res.Code, res.Body)
@@ -334,16 +335,16 @@ func TestTheAdminOfABucketDoesNotChangeItsReplicas(t *testing.T) {
 func TestReadinessWithoutReasons(t *testing.T) {
 	for _, required := range []bool{true, false} {
 		w := newWorld(t, Options{Required: required, Exposed: "everybody may do everything"})
-		w.cluster.degraded = []string{"disk full"}
+		w.Cluster.Refuses = []string{"disk full"}
 		for letter, credential := range w.credentials() {
 			known := !required || !strings.ContainsRune(nobodys, letter)
-			w.cluster.ready = nil
+			w.Cluster.NotReady = nil
 			if res := w.with(credential, "GET", "/readyz?verbose", ""); res.Code != 200 ||
 				strings.Contains(res.Body.String(), "disk full") != known || strings.Contains(res.Body.String(), "warning: everybody") != (known && !required) {
 				t.Errorf("required %v, ready, %c: %d %s", required, letter, res.Code, res.Body)
 			}
-			w.cluster.ready = errBroken
-			if res := w.with(credential, "GET", "/readyz", ""); res.Code != 503 || strings.Contains(res.Body.String(), errBroken.Error()) != known {
+			w.Cluster.NotReady = apitest.ErrBroken
+			if res := w.with(credential, "GET", "/readyz", ""); res.Code != 503 || strings.Contains(res.Body.String(), apitest.ErrBroken.Error()) != known {
 				t.Errorf("required %v, not ready, %c: %d %s", required, letter, res.Code, res.Body)
 			}
 		}
@@ -355,7 +356,7 @@ func TestNodesThatAreNotReadyRefuseNobodyForGood(t *testing.T) {
 	for _, required := range []bool{true, false} {
 		w := newWorld(t, Options{Required: required})
 		credentials := w.credentials()
-		w.cluster.ready = errBroken
+		w.Cluster.NotReady = apitest.ErrBroken
 		for letter, want := range map[rune]int{'x': 503, 's': 503, 'w': 503, 'O': 503, '-': 401} {
 			if letter == '-' && !required {
 				want = 503
@@ -364,7 +365,7 @@ func TestNodesThatAreNotReadyRefuseNobodyForGood(t *testing.T) {
 			if p.Status != want || p.Retryable != (want == 503) || p.Outcome != "none" {
 				t.Errorf("required %v, %c: %+v, want %d", required, letter, p, want)
 			}
-			if letter == 'x' && strings.Contains(p.Detail, errBroken.Error()) {
+			if letter == 'x' && strings.Contains(p.Detail, apitest.ErrBroken.Error()) {
 				t.Errorf("a client without a right learns why: %+v", p)
 			}
 		}

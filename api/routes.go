@@ -6,12 +6,20 @@ import (
 
 	"github.com/gorilla/mux"
 
+	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 )
 
 // handler does one request of a route. q has the parameters of the request. A *problem that it returns becomes the answer.
 type handler func(a *api, w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem
+
+// administer makes a route's handler of one in package admin.
+func administer(h admin.Handler) handler {
+	return func(a *api, w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+		return h(a.admin, w, r, q)
+	}
+}
 
 // route is one method of one path.
 type route struct {
@@ -44,18 +52,18 @@ var routes = []route{
 		summary: "do many operations", handler: unconditional((*api).batch)},
 
 	{method: "GET", path: "/buckets", right: right{to: toEachPart},
-		summary: "list the buckets", handler: (*api).listBuckets},
+		summary: "list the buckets", handler: administer((*admin.API).ListBuckets)},
 	{method: "GET", path: "/buckets/{bucket}", right: right{toBucket, access.Read},
-		summary: "show the properties of a bucket", handler: (*api).getBucket},
+		summary: "show the properties of a bucket", handler: administer((*admin.API).GetBucket)},
 	{method: "PUT", path: "/buckets/{bucket}", params: []string{"timeout"}, right: right{toBucket, access.Admin},
-		summary: "change the properties of a bucket", handler: unconditional((*api).putBucket)},
+		summary: "change the properties of a bucket", handler: unconditional(administer((*admin.API).PutBucket))},
 
 	{method: "GET", path: "/cluster/members", right: right{to: toBeUser}, free: true,
-		summary: "list the nodes", handler: (*api).members},
+		summary: "list the nodes", handler: administer((*admin.API).Members)},
 	{method: "GET", path: "/cluster/overview", right: right{toCluster, access.Read}, free: true,
-		summary: "show what each member reports", handler: (*api).overview},
+		summary: "show what each member reports", handler: administer((*admin.API).Overview)},
 	{method: "GET", path: "/cluster/ring", right: right{toCluster, access.Read},
-		summary: "show the owners of each partition", handler: (*api).ring},
+		summary: "show the owners of each partition", handler: administer((*admin.API).Ring)},
 	{method: "GET", path: "/cluster/ring/{bucket}/{key}", right: right{toBucket, access.Read},
 		summary: "show the owners of a key", handler: (*api).ringOfKey},
 
@@ -71,46 +79,46 @@ var routes = []route{
 	{method: "GET", path: "/cluster/explain/{bucket}/{key}", params: []string{"timeout"}, right: right{toBucket, access.Read},
 		summary: "show what each member holds of a key", handler: (*api).explain},
 	{method: "GET", path: "/cluster/handoff", right: right{toCluster, access.Read},
-		summary: "show the hints that the node holds", handler: (*api).handoff},
+		summary: "show the hints that the node holds", handler: administer((*admin.API).Handoff)},
 	{method: "GET", path: "/cluster/digest", right: right{toCluster, access.Read},
-		summary: "show the digests of the node's partitions", handler: (*api).digest},
+		summary: "show the digests of the node's partitions", handler: administer((*admin.API).Digest)},
 	{method: "GET", path: "/cluster/repair", params: []string{"node"}, right: right{toCluster, access.Read},
-		summary: "show the progress of a repair", handler: (*api).repair},
+		summary: "show the progress of a repair", handler: administer((*admin.API).Repair)},
 	{method: "POST", path: "/cluster/repair", params: []string{"partition", "node"}, right: right{toCluster, access.Admin},
-		summary: "start a repair", handler: unconditional((*api).startRepair)},
+		summary: "start a repair", handler: unconditional(administer((*admin.API).StartRepair))},
 
 	{method: "GET", path: "/cluster/staleness", params: []string{"n", "t", "reader"}, right: right{toCluster, access.Read},
-		summary: "predict how often reads miss a write", handler: (*api).staleness},
+		summary: "predict how often reads miss a write", handler: administer((*admin.API).Staleness)},
 
 	{method: "GET", path: "/cluster/plan", params: []string{"action", "node", "force", "bucket", "n", "weight", "zone"}, right: right{toCluster, access.Read},
-		summary: "show what a change of the layout would move", handler: (*api).plan},
+		summary: "show what a change of the layout would move", handler: administer((*admin.API).Plan)},
 	{method: "GET", path: "/cluster/transfers", right: right{toCluster, access.Read},
-		summary: "show the progress of a change of the layout", handler: (*api).transfers},
+		summary: "show the progress of a change of the layout", handler: administer((*admin.API).Transfers)},
 	{method: "POST", path: "/cluster/leave", params: []string{"timeout"}, right: right{toCluster, access.Admin},
-		summary: "let the node that answers leave", handler: unconditional(change("leave"))},
+		summary: "let the node that answers leave", handler: unconditional(administer(admin.Change("leave")))},
 	{method: "POST", path: "/cluster/leave/{node}", params: []string{"timeout"}, right: right{toCluster, access.Admin},
-		summary: "let a node leave", handler: unconditional(change("leave"))},
+		summary: "let a node leave", handler: unconditional(administer(admin.Change("leave")))},
 	{method: "POST", path: "/cluster/remove/{node}", params: []string{"timeout", "force", "at_risk"}, right: right{toCluster, access.Admin},
-		summary: "remove a node that is lost", handler: unconditional(change("remove"))},
+		summary: "remove a node that is lost", handler: unconditional(administer(admin.Change("remove")))},
 	{method: "POST", path: "/cluster/replace/{node}", params: []string{"timeout"}, right: right{toCluster, access.Admin},
-		summary: "replace a node", handler: unconditional(change("replace"))},
+		summary: "replace a node", handler: unconditional(administer(admin.Change("replace")))},
 	{method: "POST", path: "/cluster/update/{node}", params: []string{"timeout", "weight", "zone"}, right: right{toCluster, access.Admin},
-		summary: "change the weight or the zone of a node", handler: unconditional(change("update"))},
+		summary: "change the weight or the zone of a node", handler: unconditional(administer(admin.Change("update")))},
 	{method: "POST", path: "/cluster/cancel", params: []string{"timeout"}, right: right{toCluster, access.Admin},
-		summary: "cancel the change of the layout that is under way", handler: unconditional(change("cancel"))},
+		summary: "cancel the change of the layout that is under way", handler: unconditional(administer(admin.Change("cancel")))},
 
 	{method: "GET", path: "/access/users", right: right{toUsers, access.Admin},
-		summary: "list the users and their tokens", handler: (*api).listUsers},
+		summary: "list the users and their tokens", handler: administer((*admin.API).ListUsers)},
 	{method: "PUT", path: "/access/users/{user}", params: []string{"timeout", "create"}, right: right{toUsers, access.Admin},
-		summary: "make a user, or give it other rights", handler: unconditional((*api).putUser)},
+		summary: "make a user, or give it other rights", handler: unconditional(administer((*admin.API).PutUser))},
 	{method: "DELETE", path: "/access/users/{user}", params: []string{"timeout"}, right: right{toUsers, access.Admin},
-		summary: "delete a user", handler: unconditional((*api).deleteUser)},
+		summary: "delete a user", handler: unconditional(administer((*admin.API).DeleteUser))},
 	{method: "POST", path: "/access/users/{user}/tokens", params: []string{"timeout", "expires"}, right: right{toUsers, access.Admin},
-		summary: "make a token", handler: unconditional((*api).createToken)},
+		summary: "make a token", handler: unconditional(administer((*admin.API).CreateToken))},
 	{method: "DELETE", path: "/access/users/{user}/tokens", params: []string{"timeout"}, right: right{toUsers, access.Admin},
-		summary: "revoke all tokens of a user", handler: unconditional((*api).revoke)},
+		summary: "revoke all tokens of a user", handler: unconditional(administer((*admin.API).Revoke))},
 	{method: "DELETE", path: "/access/users/{user}/tokens/{token}", params: []string{"timeout"}, right: right{toUsers, access.Admin},
-		summary: "revoke a token", handler: unconditional((*api).revoke)},
+		summary: "revoke a token", handler: unconditional(administer((*admin.API).Revoke))},
 }
 
 // router returns the handler of all routes.

@@ -1,12 +1,15 @@
 package api
 
 import (
+	"encoding/json"
 	"os"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/internal/access"
 )
 
@@ -70,7 +73,7 @@ func example(rt route) string {
 func TestRoutesRefuseUnknownParameters(t *testing.T) {
 	w := newWorld(t, Options{})
 	for _, rt := range routes {
-		res := w.do(rt.method, example(rt)+"?nope=1", "", "Authorization", "Bearer "+access.OperatorCredential(clusterSecret, w.clock))
+		res := w.do(rt.method, example(rt)+"?nope=1", "", "Authorization", "Bearer "+access.OperatorCredential(apitest.Secret, w.clock))
 		if rt.anyQuery {
 			if res.Code != 200 {
 				t.Errorf("%s %s: %d, although it ignores the query", rt.method, rt.path, res.Code)
@@ -81,7 +84,31 @@ func TestRoutesRefuseUnknownParameters(t *testing.T) {
 			t.Errorf("%s %s: %+v", rt.method, rt.path, p)
 		}
 	}
-	if w.kv.written() > 0 || len(w.membership.applied) > 0 {
+	if w.kv.written() > 0 || len(w.Membership.Applied) > 0 {
 		t.Error("a request with an unknown parameter changed something")
+	}
+}
+
+// Each property can be set, is shown, and stands in docs/http.md.
+func TestEveryPropertyIsServed(t *testing.T) {
+	w := newWorld(t, Options{})
+	answer := w.want(200, "PUT", "/buckets/b", `{"r":1,"w":1,"conflict":"lww","ttl":"24h","session":true}`).Body.Bytes()
+	properties := reflect.ValueOf(w.Buckets.Get("b"))
+	for i := range properties.NumField() {
+		if properties.Field(i).IsZero() {
+			t.Errorf("set %s by the PUT above", properties.Type().Field(i).Name)
+		}
+	}
+	shown := map[string]any{}
+	if err := json.Unmarshal(answer, &shown); err != nil {
+		t.Fatal(err)
+	}
+	if want := properties.NumField() + 1; len(shown) != want { // Version is not shown, the names of the bucket and n are
+		t.Errorf("the answer has %d members, want %d: %s", len(shown), want, answer)
+	}
+	for name := range shown {
+		if name != "bucket" && !describes(t, "Bucket properties", name) {
+			t.Errorf("docs/http.md does not say what the property %s means", name)
+		}
 	}
 }

@@ -97,7 +97,7 @@ func TestABucketsClientsHaveSessions(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	w.want(200, "PUT", "/buckets/s", `{"session":null}`)
-	if w.buckets.Get("s").Session {
+	if w.Buckets.Get("s").Session {
 		t.Error("null is no default")
 	}
 	w.want(400, "PUT", "/buckets/s", `{"session":"yes"}`)

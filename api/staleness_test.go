@@ -2,116 +2,69 @@ package api
 
 import (
 	"context"
-	"encoding/json"
-	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/ring"
 )
 
-func (w *world) staleness(query string) (doc client.Staleness) {
-	w.t.Helper()
-	if err := json.Unmarshal(w.want(200, "GET", "/cluster/staleness"+query, "").Body.Bytes(), &doc); err != nil {
-		w.t.Fatal(err)
-	}
-	return doc
-}
-
-// sampledWrites have one replica that is late: 2 ms for most writes, 30 ms for one of ten.
-func sampledWrites(coordinator, late ring.NodeID, n int) (out []staleness.Write) {
-	for i := range n {
-		acked := 2 * time.Millisecond
-		if i%10 == 0 {
-			acked = 30 * time.Millisecond
-		}
-		x := staleness.Write{Coordinator: coordinator, W: 2}
-		for _, id := range []ring.NodeID{selfID, otherID, thirdID} {
-			r := staleness.Replica{Node: id, Acked: time.Millisecond}
-			if id == late {
-				r.Acked = acked
+// One replica, on this node, is late by up to 29 ms. A read here with r=1 goes by that replica.
+func TestMaxStalenessChoosesR(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, Options{})
+		w.Healing.NoHints, w.Cluster.AllAlive = true, true
+		behind := false
+		w.Measured.Writes = apitest.SampledWrites(apitest.Other, apitest.Self, 200)
+		w.Peers.Answer = func(context.Context, string, []byte) ([]byte, error) {
+			time.Sleep(time.Millisecond) // so that no forecast is ready within a pair of requests
+			m := map[string][]ring.NodeID{}
+			if behind {
+				m["behind"] = []ring.NodeID{apitest.Other}
 			}
-			x.Replicas = append(x.Replicas, r)
+			return web.EncodeJSON(m), nil
 		}
-		out = append(out, x)
-	}
-	return out
+		w.want(204, "PUT", "/kv/b/k", "v")
+		chosen := func(want, within string) {
+			t.Helper()
+			for _, path := range []string{"/kv/b/k", "/kv/b/never"} {
+				if got := w.do("GET", path+"?max_staleness="+within, "").Header().Get(headerR); got != want {
+					t.Errorf("%s: r=%s for %s, want %s", path, got, within, want)
+				}
+			}
+			time.Sleep(time.Second) // for a forecast, if one is being made
+		}
+		chosen("2", "30ms") // nothing is known yet
+		chosen("1", "30ms")
+		chosen("2", "20ms")
+		behind = true
+		time.Sleep(10*time.Second + 1) // the life of a forecast
+		chosen("1", "30ms")            // by the old forecast, while a new one is made
+		chosen("2", "30ms")
+		for _, bad := range []string{"max_staleness=0", "max_staleness=2h", "max_staleness=x", "max_staleness=1s&r=1"} {
+			w.want(400, "GET", "/kv/b/k?"+bad, "")
+		}
+		w.want(400, "PUT", "/kv/b/k?max_staleness=1s", "v")
+	})
 }
 
-func choiceOf(doc client.Staleness, r, w int) *client.StalenessChoice {
-	i := slices.IndexFunc(doc.Choices, func(c client.StalenessChoice) bool { return c.R == r && c.W == w })
-	if i < 0 {
-		return nil
-	}
-	return &doc.Choices[i]
-}
-
-func TestStaleness(t *testing.T) {
-	w := newWorld(t, Options{})
-	w.handler.api.deps.Healing = noHints{}
-	w.measured = staleness.Report{Writes: sampledWrites(selfID, otherID, 200)}
-	asked := ""
-	w.peers.answer = func(_ context.Context, endpoint string, _ []byte) ([]byte, error) {
-		asked = endpoint
-		return web.EncodeJSON(measured{Behind: []ring.NodeID{otherID}}), nil
-	}
-	doc := w.staleness("?t=0,1.5,30")
-	if doc.N != 3 || doc.Estimated || doc.Reader != "any" || doc.Writes != 200 || len(doc.Choices) != 9 || asked != EndpointStaleness {
-		t.Errorf("%+v", doc)
-	}
-	// Two members are alive. Half of the readers come to the late one.
-	if c := choiceOf(doc, 1, 1); c == nil || c.Always || !slices.Equal(c.Stale, []float64{0.5, 0.05, 0}) || c.Fresh["99"] != 29 {
-		t.Errorf("%+v", c)
-	}
-	if c := choiceOf(doc, 2, 2); c == nil || !c.Always || c.Stale != nil {
-		t.Errorf("%+v", c)
-	}
-	if doc.WriteMS[2].Most != 30 || doc.WriteMS[1].Most != 1 {
-		t.Errorf("%+v", doc.WriteMS)
-	}
-	if !slices.Equal(doc.Behind, []string{"n2"}) || len(doc.Unheard) != 0 {
-		t.Errorf("behind %v, unheard %v", doc.Behind, doc.Unheard)
-	}
-	if c := choiceOf(w.staleness("?reader=node"), 1, 1); c.Stale[0] != 0 {
-		t.Errorf("who reads where they wrote: %+v", c)
-	}
-	if doc := w.staleness("?n=2"); !doc.Estimated || doc.N != 2 || choiceOf(doc, 1, 1) == nil || len(doc.Choices) != 4 {
-		t.Errorf("%+v", doc)
-	}
-	for _, bad := range []string{"?n=0", "?n=4", "?t=x", "?t=-1", "?t=NaN", "?t=", "?reader=me", "?r=1"} {
-		w.want(400, "GET", "/cluster/staleness"+bad, "")
-	}
-}
-
-// A few samples are no basis. What always holds needs none.
-func TestStalenessOfFewWrites(t *testing.T) {
-	w := newWorld(t, Options{})
-	w.peers.deaf[otherID] = true
-	w.measured = staleness.Report{Writes: sampledWrites(selfID, otherID, leastWrites-1)}
-	doc := w.staleness("")
-	if len(doc.Choices) != 6 || !doc.Choices[0].Always || doc.WriteMS != nil || !slices.Equal(doc.Unheard, []string{"n2"}) {
-		t.Errorf("%+v", doc)
-	}
-}
-
-func TestStalenessIsScored(t *testing.T) {
-	w := newWorld(t, Options{})
-	w.peers.deaf[otherID] = true
-	w.measured = staleness.Report{Writes: sampledWrites(selfID, selfID, 200), Checks: []staleness.Check{
-		{R: 1, W: 1, Outcome: staleness.Fresh, Since: time.Hour, Took: []time.Duration{time.Millisecond}},
-		{R: 1, W: 1, Outcome: staleness.Stale, Since: 5 * time.Millisecond},
-		{R: 2, W: 2, Outcome: staleness.Fresh, Since: time.Millisecond},
-		{R: 1, Outcome: staleness.Fresh},
-		{R: 1, Outcome: staleness.Undecided},
-	}}
-	doc := w.staleness("")
-	if got, want := doc.Checked, (client.StalenessCheck{Reads: 3, Stale: 1, Expected: 0.1, Undecided: 1, Error: 0.27, Never: 0.3333}); got != want {
-		t.Errorf("%+v, want %+v", got, want)
-	}
-	if doc.ReadMS[0].Half != 1 {
-		t.Errorf("%+v", doc.ReadMS)
-	}
+// One of the key's primaries does not answer. If it is this node that is cut off, the others go on writing, and no forecast knows of it.
+func TestMaxStalenessTakesAQuorumWhileAPrimaryIsNotAlive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, Options{})
+		w.Healing.NoHints = true
+		w.Measured.Writes = apitest.SampledWrites(apitest.Self, apitest.Other, 200)
+		w.Peers.Answer = func(context.Context, string, []byte) ([]byte, error) { return []byte("{}"), nil }
+		w.put("/kv/b/k", "v")
+		w.want(200, "GET", "/kv/b/k?max_staleness=200ms", "") // starts a forecast
+		synctest.Wait()
+		for alive, want := range map[bool]string{true: "1", false: "2"} {
+			w.Cluster.AllAlive = alive
+			if got := w.want(200, "GET", "/kv/b/k?max_staleness=200ms", "").Header().Get(headerR); got != want {
+				t.Errorf("all primaries alive: %v, r=%s, want %s", alive, got, want)
+			}
+		}
+	})
 }

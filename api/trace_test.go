@@ -3,6 +3,7 @@ package api
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -28,5 +29,38 @@ func TestATraceLeavesAStoredValueAsItIs(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestTraceInHeaderOrBody(t *testing.T) {
+	w := newWorld(t, Options{})
+	for _, tc := range []struct {
+		status                       int
+		method, target, body, accept string
+		inBody                       string
+	}{
+		{204, "PUT", "/kv/b/k?trace=1", "v", "", ""},
+		{200, "PUT", "/kv/b/k?trace=1&returnbody=1", "v", "application/json", `"siblings"`},
+		{300, "GET", "/kv/b/k?trace=1", "", "application/json", `"siblings"`},
+		{204, "DELETE", "/kv/b/k?trace=true", "", "", ""},
+		{200, "PUT", "/kv/b/other?trace=1", "v", "application/json", `"trace"`},
+		{200, "GET", "/kv/b/other?trace=1", "", "application/json", `"value":"v"`},
+		{404, "GET", "/kv/b/none?trace=1", "", "", ""},
+		{404, "GET", "/kv/b/none?trace=1", "", "application/json", `"status":404`},
+	} {
+		if tc.status == 200 && tc.target == "/kv/b/k?trace=1&returnbody=1" {
+			tc.status = 300 // the second write without a context
+		}
+		rec := w.want(tc.status, tc.method, tc.target, tc.body, "Accept", tc.accept)
+		header := rec.Header().Get("Dunlin-Trace")
+		switch {
+		case tc.accept == "" && (!json.Valid([]byte(header)) || strings.Contains(header, "\n")):
+			t.Errorf("%s %s: header %q", tc.method, tc.target, header)
+		case tc.accept != "" && !strings.Contains(rec.Body.String(), tc.inBody):
+			t.Errorf("%s %s: body %s, want %s", tc.method, tc.target, rec.Body, tc.inBody)
+		}
+	}
+	if h := w.want(404, "GET", "/kv/b/k?trace=0", "").Header().Get("Dunlin-Trace"); h != "" {
+		t.Errorf("a trace that nobody asked for: %s", h)
 	}
 }

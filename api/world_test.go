@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"errors"
 	"io"
 	"log/slog"
 	"net/http"
@@ -17,11 +16,8 @@ import (
 
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/coordinator"
-	"github.com/dunlindb/dunlin/internal/access"
-	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/staleness"
-	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -41,12 +37,6 @@ type replicaKV struct {
 	pages   int                       // List gives at most so many keys at once; 0: as many as asked for
 	listers int                       // so many primaries can list their keys; 0: all
 }
-
-var (
-	selfID  = ring.NodeID{1}
-	otherID = ring.NodeID{2}
-	thirdID = ring.NodeID{3}
-)
 
 func (k *replicaKV) enter(ctx context.Context) error {
 	if k.block != nil {
@@ -78,7 +68,7 @@ func (k *replicaKV) Put(ctx context.Context, req coordinator.PutRequest) (coordi
 		req.Write = req.Write.After(cur.Object, now)
 	}
 	m := vclock.Minter{
-		Node: selfID, Incarnation: 1, Now: now, Stamp: k.hlc.Next(now), Limits: vclock.DefaultLimits(1 << 20),
+		Node: apitest.Self, Incarnation: 1, Now: now, Stamp: k.hlc.Next(now), Limits: vclock.DefaultLimits(1 << 20),
 		Birth: func() vclock.Birth { k.births++; return vclock.Birth{Millis: uint64(now), Rand: k.births} },
 	}
 	m.Limits.Siblings = 10
@@ -87,7 +77,7 @@ func (k *replicaKV) Put(ctx context.Context, req coordinator.PutRequest) (coordi
 		return coordinator.PutResult{}, err
 	}
 	k.records[id] = minted.Record
-	res := coordinator.PutResult{Coordinator: otherID, Acks: ofThree(req.W), N: 3, Late: 3 - ofThree(req.W), Repeated: minted.Existing, Object: minted.Record.Clone()}
+	res := coordinator.PutResult{Coordinator: apitest.Other, Acks: ofThree(req.W), N: 3, Late: 3 - ofThree(req.W), Repeated: minted.Existing, Object: minted.Record.Clone()}
 	for i := range res.Object.Siblings {
 		if !req.ReturnBody {
 			res.Object.Siblings[i].Value = nil
@@ -154,150 +144,28 @@ func ofThree(k int) int {
 	return k
 }
 
-// metaStore is the disk of the bucket registry, in memory.
-type metaStore struct{ err error }
-
-func (m *metaStore) PutMeta(string, []byte) error               { return m.err }
-func (m *metaStore) ListMeta(string) (map[string][]byte, error) { return nil, nil }
-
-// peers confirm everything but what is sent to deaf ones.
-type peers struct {
-	deaf   map[ring.NodeID]bool
-	answer func(ctx context.Context, endpoint string, body []byte) ([]byte, error) // nil: nothing to say
-}
-
-func (p *peers) Call(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error) {
-	switch {
-	case p.deaf[to]:
-		return nil, errBroken
-	case endpoint == buckets.EndpointHeld: // version 1, no more pages, one name
-		return []byte("\x93\x01\xc2\x91\xa6theirs"), nil
-	case p.answer != nil:
-		return p.answer(ctx, endpoint, body)
-	}
-	return nil, nil
-}
-
-type fakeCluster struct {
-	ready    error
-	degraded []string
-	ring     *ring.Ring
-	next     *ring.Ring // of a newer epoch, if one lives
-	n2       string     // where n2 answers clients
-	mu       sync.Mutex
-	made     *ring.Epochs // under mu
-}
-
-func (c *fakeCluster) Ready() error       { return c.ready }
-func (c *fakeCluster) Degraded() []string { return c.degraded }
-func (c *fakeCluster) Ring() *ring.Ring   { return c.ring }
-func (c *fakeCluster) Epochs() *ring.Epochs {
-	if c.ring == nil {
-		return nil
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.made == nil || c.made.Newest() != c.ring && c.made.Newest() != c.next {
-		rings := []*ring.Ring{c.ring}
-		if c.next != nil {
-			rings = append(rings, c.next)
-		}
-		var err error
-		if c.made, err = ring.NewEpochs(rings, 1, nil); err != nil {
-			panic(err)
-		}
-	}
-	return c.made
-}
-
-func (c *fakeCluster) Alive(id ring.NodeID) bool { return id != thirdID }
-
-func (c *fakeCluster) Name(id ring.NodeID) string {
-	return map[ring.NodeID]string{selfID: "n1", otherID: "n2", thirdID: "n3"}[id]
-}
-
-func (c *fakeCluster) Members() []Member {
-	return []Member{
-		{ID: selfID, Name: "n1", HTTP: "h1:8000", RPC: "h1:8100", Gossip: "h1:8200", Zone: "a", Weight: 1, State: "member", Alive: true, Epoch: 1},
-		{ID: otherID, Name: "n2", HTTP: c.n2, Weight: 1, State: "member", Alive: true, Epoch: 1},
-		{ID: thirdID, Name: "n3", Weight: 1, State: "member"},
-	}
-}
-
-func newRing(t testing.TB) *ring.Ring {
-	t.Helper()
-	l := ring.Layout{Epoch: 1, Cluster: "test", ClusterID: [16]byte{9}, Partitions: 16, N: 3}
-	for i, id := range []ring.NodeID{selfID, otherID, thirdID} {
-		l.Members = append(l.Members, ring.Member{ID: id, Name: "n" + string(rune('1'+i)), Weight: 1})
-	}
-	r, err := ring.New(l, 3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return r
-}
-
-// clusterSecret is that of every world.
-const clusterSecret = "a secret that nodes share"
-
 // world is a handler over fakes.
 type world struct {
+	*apitest.Node
 	t       testing.TB
 	kv      *replicaKV
-	store   *metaStore
-	peers   *peers
-	buckets *buckets.Registry
-	access  *access.Registry
-	cluster *fakeCluster
 	clock   time.Time // what Now says
 	handler *Handler
-
-	measured staleness.Report
-
-	membership *fakeMembership
 }
 
 func newWorld(t testing.TB, opt Options) *world {
 	t.Helper()
-	w := &world{
-		t:          t,
-		membership: &fakeMembership{},
-		kv:         &replicaKV{records: map[[2]string]vclock.Record{}},
-		store:      &metaStore{},
-		peers:      &peers{deaf: map[ring.NodeID]bool{}},
-		cluster:    &fakeCluster{ring: newRing(t)},
-		clock:      time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC),
-	}
+	w := &world{t: t, kv: &replicaKV{records: map[[2]string]vclock.Record{}}, clock: time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)}
 	w.kv.now = func() time.Time { return w.clock }
+	w.Node = apitest.NewNode(t, w.kv.now)
 	var err error
-	var hlc vclock.HLC
-	w.buckets, err = buckets.New(buckets.Deps{
-		Self: selfID, Store: w.store, Peers: w.peers,
-		Alive:   func() []ring.NodeID { return []ring.NodeID{otherID, thirdID} },
-		Holding: func() []string { return []string{"held"} },
-		Stamp:   func() vclock.Stamp { return hlc.Next(w.clock.UnixMilli()) },
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.access, err = access.New(access.Deps{
-		Self: selfID, Store: w.store, Peers: w.peers,
-		Alive:   func() []ring.NodeID { return []ring.NodeID{otherID, thirdID} },
-		Stamp:   func() vclock.Stamp { return hlc.Next(w.clock.UnixMilli()) },
-		Members: func() []ring.NodeID { return []ring.NodeID{otherID, thirdID} },
-		Secrets: []string{clusterSecret},
-		Now:     w.kv.now,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	w.handler, err = New(Deps{
-		KV: kv.New(w.kv, kv.Options{Now: w.kv.now}), Buckets: w.buckets, Access: w.access, Cluster: w.cluster, Self: selfID, Name: "n1", Version: "1.2.3",
+		KV: kv.New(w.kv, kv.Options{Now: w.kv.now}), Buckets: w.Buckets, Access: w.Access, Cluster: w.Cluster, Self: apitest.Self, Name: "n1", Version: "1.2.3",
 		Explain:    fakeExplainer{},
-		Healing:    fakeHealing{},
-		Measured:   func() staleness.Report { return w.measured },
-		Membership: w.membership,
-		Peers:      w.peers,
+		Healing:    w.Healing,
+		Measured:   func() staleness.Report { return w.Measured },
+		Membership: w.Membership,
+		Peers:      w.Peers,
 		Registry:   prometheus.NewRegistry(),
 		Log:        slog.New(slog.NewTextHandler(io.Discard, nil)),
 		Now:        w.kv.now,
@@ -310,18 +178,7 @@ func newWorld(t testing.TB, opt Options) *world {
 
 // do sends a request; headers are name, value, name, value, ….
 func (w *world) do(method, target, body string, headers ...string) *httptest.ResponseRecorder {
-	w.t.Helper()
-	var in io.Reader
-	if body != "" {
-		in = strings.NewReader(body)
-	}
-	r := httptest.NewRequest(method, target, in)
-	for i := 0; i < len(headers); i += 2 {
-		r.Header.Add(headers[i], headers[i+1])
-	}
-	rec := httptest.NewRecorder()
-	w.handler.ServeHTTP(rec, r)
-	return rec
+	return apitest.Do(w.handler, method, target, body, headers...)
 }
 
 // want does a request and checks its status.
@@ -338,7 +195,5 @@ func (w *world) put(target, body string, headers ...string) string {
 	w.t.Helper()
 	return w.want(http.StatusNoContent, "PUT", target, body, headers...).Header().Get(headerContext)
 }
-
-var errBroken = errors.New("broken")
 
 var problemOf = apitest.ProblemOf

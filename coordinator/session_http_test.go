@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/dunlindb/dunlin/api"
+	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/buckets"
@@ -27,7 +28,7 @@ type around struct{ coordinator.World }
 func (around) Ready() error                               { return nil }
 func (around) Degraded() []string                         { return nil }
 func (a around) Ring() *ring.Ring                         { return a.Epochs().Reading() }
-func (around) Members() []api.Member                      { return nil }
+func (around) Members() []admin.Member                    { return nil }
 func (around) Name(ring.NodeID) string                    { return "" }
 func (around) PutMeta(string, []byte) error               { return nil }
 func (around) ListMeta(string) (map[string][]byte, error) { return nil, nil }
@@ -58,7 +59,7 @@ func newProgram(t *testing.T, properties string) *program {
 		}
 		h, err := api.New(api.Deps{
 			KV: kv.New(p.Node(i), kv.Options{}), Buckets: b, Access: users, Cluster: a, Peers: a, Self: p.ID(i), Registry: prometheus.NewRegistry(),
-			Explain: struct{ api.Explainer }{}, Healing: struct{ api.Healing }{}, Membership: struct{ api.Membership }{}, Log: slog.New(slog.DiscardHandler),
+			Explain: struct{ api.Explainer }{}, Healing: struct{ admin.Healing }{}, Membership: struct{ admin.Membership }{}, Log: slog.New(slog.DiscardHandler),
 		}, api.Options{})
 		if err != nil {
 			t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dunlindb/dunlin/api"
+	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -100,7 +100,7 @@ func (n *Node) closeAsOthers(ctx context.Context, old []ring.NodeID) error {
 func (n *Node) accessOf(ctx context.Context, id ring.NodeID) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
-	body, err := n.transport.Call(ctx, id, api.EndpointReport, nil)
+	body, err := n.transport.Call(ctx, id, admin.EndpointReport, nil)
 	if isOlder(err) {
 		return config.AccessOpen, nil
 	}

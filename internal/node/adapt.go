@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dunlindb/dunlin/api"
+	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/lifecycle"
@@ -173,7 +173,7 @@ type view struct {
 	gate  *lifecycle.Gate
 }
 
-// Ready implements api.Cluster: nil when this node can serve clients.
+// Ready implements admin.Cluster: nil when this node can serve clients.
 func (v view) Ready() error {
 	if err := v.Cluster.Ready(); err != nil {
 		return err
@@ -184,7 +184,7 @@ func (v view) Ready() error {
 	return v.store.Healthy()
 }
 
-// Degraded implements api.Cluster.
+// Degraded implements admin.Cluster.
 func (v view) Degraded() (lines []string) {
 	if apart := v.Apart(); apart != "" {
 		lines = append(lines, apart)
@@ -208,12 +208,12 @@ func (v view) Degraded() (lines []string) {
 		refused, st.Free>>20, st.Total>>20, v.data, st.MinFree>>20))
 }
 
-// Members implements api.Cluster.
-func (v view) Members() []api.Member {
+// Members implements admin.Cluster.
+func (v view) Members() []admin.Member {
 	all := v.Cluster.Members()
-	out := make([]api.Member, len(all))
+	out := make([]admin.Member, len(all))
 	for i, m := range all {
-		out[i] = api.Member{
+		out[i] = admin.Member{
 			ID: m.ID, Name: m.Name, HTTP: m.HTTPAddr, RPC: m.RPCAddr, Gossip: m.GossipAddr,
 			Zone: m.Zone, Weight: m.Weight, State: m.State, Alive: m.Alive, Epoch: m.Epoch,
 		}
@@ -221,7 +221,7 @@ func (v view) Members() []api.Member {
 	return out
 }
 
-// Name implements api.Cluster: a node's name, or its id where the name is not known.
+// Name implements admin.Cluster: a node's name, or its id where the name is not known.
 func (v view) Name(id ring.NodeID) string {
 	if e := v.Epochs(); e != nil {
 		if m, ok := e.Member(id); ok {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dunlindb/dunlin/api"
+	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
@@ -37,7 +37,7 @@ func TestPlanOfABucketsN(t *testing.T) {
 	}
 	plan := func(n int) client.Plan {
 		t.Helper()
-		p, err := membership{nodes[0]}.Plan(t.Context(), api.MemberChange{Action: "bucket", Bucket: "b", N: n})
+		p, err := membership{nodes[0]}.Plan(t.Context(), admin.MemberChange{Action: "bucket", Bucket: "b", N: n})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -57,7 +57,7 @@ func TestPlanOfABucketsN(t *testing.T) {
 	if lower := plan(1); lower.Moved != 0 || lower.Bytes != 0 || lower.Slots != 64 {
 		t.Errorf("lowering n: %+v", lower)
 	}
-	if _, err := (membership{nodes[0]}).Plan(t.Context(), api.MemberChange{Action: "bucket", Bucket: "b", N: 4}); err == nil {
+	if _, err := (membership{nodes[0]}).Plan(t.Context(), admin.MemberChange{Action: "bucket", Bucket: "b", N: 4}); err == nil {
 		t.Error("a plan for more replicas than there are members")
 	}
 	if status, b := do(t, "PUT", fmt.Sprintf("http://%s/buckets/b", nodes[0].Addr()), []byte(`{"n":3}`)); status != 202 {

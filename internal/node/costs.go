@@ -3,7 +3,7 @@ package node
 import (
 	"strings"
 
-	"github.com/dunlindb/dunlin/api"
+	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -11,7 +11,7 @@ import (
 func costs(now, then ring.Layout, alive func(ring.NodeID) bool) (out []string) {
 	before, after := len(now.Members), len(then.Members)
 	add := func(keys string, was, is int) {
-		if text := api.FewerReplicas(keys, min(was, before), min(is, after), after); text != "" {
+		if text := admin.FewerReplicas(keys, min(was, before), min(is, after), after); text != "" {
 			out = append(out, text)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"github.com/dunlindb/dunlin/antientropy"
-	"github.com/dunlindb/dunlin/api"
+	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/ring"
@@ -46,16 +46,16 @@ func (c ownCopy) Merge(ctx context.Context, k replica.Key, o vclock.Object, opt 
 // healing is what the HTTP interface shows of handoff and anti-entropy.
 type healing struct{ n *Node }
 
-// Handoff implements api.Healing.
-func (h healing) Handoff() []api.Handoff {
+// Handoff implements admin.Healing.
+func (h healing) Handoff() []admin.Handoff {
 	// The worker looks about once a second; what the store holds is told as of now.
 	held := make(map[ring.NodeID]replica.HintTarget)
 	for _, t := range h.n.store.HintTargets() {
 		held[t.ID] = t
 	}
-	var out []api.Handoff
+	var out []admin.Handoff
 	for _, t := range h.n.handoff.Status().Targets {
-		x := api.Handoff{
+		x := admin.Handoff{
 			Target: t.Target, State: t.State, Hints: int64(held[t.Target].Hints), Bytes: held[t.Target].Bytes, Age: t.Age,
 			BytesPerS: float64(t.Rate), Dropped: t.Dropped, Replayed: t.Replayed, LastError: t.LastError,
 		}
@@ -63,15 +63,15 @@ func (h healing) Handoff() []api.Handoff {
 		out = append(out, x)
 	}
 	for _, t := range held {
-		out = append(out, api.Handoff{Target: t.ID, State: "new", Hints: int64(t.Hints), Bytes: t.Bytes})
+		out = append(out, admin.Handoff{Target: t.ID, State: "new", Hints: int64(t.Hints), Bytes: t.Bytes})
 	}
 	return out
 }
 
-// Behind implements api.Healing.
+// Behind implements admin.Healing.
 func (h healing) Behind() []ring.NodeID { return h.n.syncer.Behind() }
 
-// Digests implements api.Healing.
+// Digests implements admin.Healing.
 func (h healing) Digests() (map[int][16]byte, bool) {
 	r := h.n.cluster.Ring()
 	if r == nil {
@@ -88,11 +88,11 @@ func (h healing) Digests() (map[int][16]byte, bool) {
 	return out, true
 }
 
-// Repair implements api.Healing.
-func (h healing) Repair() api.Repair {
+// Repair implements admin.Healing.
+func (h healing) Repair() admin.Repair {
 	s := h.n.syncer.Status()
 	p := s.Repair
-	return api.Repair{
+	return admin.Repair{
 		State: string(p.State), Started: p.Started, Finished: p.Finished, Done: p.Done, Total: p.Total,
 		Compared: p.Moved.Compared, Sent: p.Moved.Sent, Received: p.Moved.Received, Bytes: p.Moved.BytesIn + p.Moved.BytesOut,
 		Unrepaired: p.Unrepaired, Remaining: p.ETA, LastError: p.LastError, Waiting: p.Waiting,
@@ -100,7 +100,7 @@ func (h healing) Repair() api.Repair {
 	}
 }
 
-// StartRepair implements api.Healing.
+// StartRepair implements admin.Healing.
 func (h healing) StartRepair(partition *int) error {
 	f := antientropy.Filter{}
 	if partition != nil {

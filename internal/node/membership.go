@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dunlindb/dunlin/api"
+	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
@@ -27,21 +27,21 @@ func changeError(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, ring.ErrInvalid):
-		return fmt.Errorf("%w: %w", api.ErrChangeInvalid, err)
+		return fmt.Errorf("%w: %w", admin.ErrChangeInvalid, err)
 	case other:
-		return fmt.Errorf("%w: %w", api.ErrChangeConflict, conflict)
+		return fmt.Errorf("%w: %w", admin.ErrChangeConflict, conflict)
 	case errors.Is(err, epochs.ErrRequest), errors.Is(err, epochs.ErrUnderWay), errors.Is(err, epochs.ErrTooMany):
-		return fmt.Errorf("%w: %w", api.ErrChangeConflict, err)
+		return fmt.Errorf("%w: %w", admin.ErrChangeConflict, err)
 	}
 	return err
 }
 
-func request(c api.MemberChange) epochs.Request {
+func request(c admin.MemberChange) epochs.Request {
 	return epochs.Request{Action: epochs.Action(c.Action), Node: c.Node, Weight: c.Weight, Zone: c.Zone, Bucket: c.Bucket, N: c.N, Force: c.Force}
 }
 
-// Apply implements api.Membership.
-func (m membership) Apply(ctx context.Context, c api.MemberChange) (uint64, error) {
+// Apply implements admin.Membership.
+func (m membership) Apply(ctx context.Context, c admin.MemberChange) (uint64, error) {
 	l, err := m.n.cluster.Apply(ctx, request(c))
 	if errors.Is(err, cluster.ErrNotPrepared) {
 		return l.Epoch, nil // it is made, and goes on
@@ -49,8 +49,8 @@ func (m membership) Apply(ctx context.Context, c api.MemberChange) (uint64, erro
 	return l.Epoch, changeError(err)
 }
 
-// Plan implements api.Membership.
-func (m membership) Plan(ctx context.Context, c api.MemberChange) (client.Plan, error) {
+// Plan implements admin.Membership.
+func (m membership) Plan(ctx context.Context, c admin.MemberChange) (client.Plan, error) {
 	now, then, err := m.n.cluster.Plan(request(c))
 	if err != nil {
 		return client.Plan{}, changeError(err)
@@ -147,10 +147,10 @@ func (n *Node) bytesOfPartition(r *ring.Ring) int64 {
 	return int64(lsm+vlog) / int64(max(r.Owns(n.self()), 1))
 }
 
-// Transfers implements api.Membership.
-func (m membership) Transfers() api.Transfers {
+// Transfers implements admin.Membership.
+func (m membership) Transfers() admin.Transfers {
 	p := m.n.cluster.Progress()
-	t := api.Transfers{Epoch: p.Epoch, Live: p.Live, Settled: p.Settled, Waiting: p.Waiting}
+	t := admin.Transfers{Epoch: p.Epoch, Live: p.Live, Settled: p.Settled, Waiting: p.Waiting}
 	s := m.n.syncer.Transfers()
 	t.ToFill, t.Copied, t.Filled, t.Objects, t.Bytes = s.Total, s.Copied, s.Whole, s.Objects, s.Bytes
 	t.BytesPerS, t.Remaining, t.From, t.Silent = s.Rate, s.Left, s.From, s.Waiting

@@ -1,18 +1,16 @@
-package api
+package admin
 
 import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/staleness"
 )
 
 const (
-	maxStaleness = time.Hour // of the parameter max_staleness
 	// mostStale is the share of reads with max_staleness that may miss a write.
 	mostStale = 0.01
-	// forecastFor is how long this node goes by one forecast.
+	// forecastFor is how long this node uses one forecast.
 	forecastFor = 10 * time.Second
 	// oldestForecast is how old a forecast may be while a new one is made. After a pause, a node may have come back that lacks writes.
 	oldestForecast = 2 * forecastFor
@@ -24,13 +22,13 @@ type forecast struct {
 	curves map[int][]staleness.Curve // by n; for r = 1, 2, …, less than a quorum
 }
 
-// cheapest returns the lowest r with which a read of a key with n replicas misses no write that was answered longer ago than within;
-// mostStale of the reads may. It is a quorum where this node cannot tell, or no lower r will do.
-func (a *api) cheapest(within time.Duration, n int) kv.Quorum {
+// LeastR returns the lowest r below a quorum with which 99% of this node's reads see all writes older than within. n is the number of
+// the key's replicas. If no such r exists, or the node cannot predict it, ok is false. LeastR never waits for other nodes.
+func (a *API) LeastR(within time.Duration, n int) (r int, ok bool) {
 	f := a.forecast.Load()
 	if f == nil || time.Since(f.made) > forecastFor {
-		// Nobody waits for it: the next requests go by it. It ends when all members had overviewTimeout to answer.
-		a.overviews.DoChan("forecast", func() (any, error) {
+		// This request does not wait: later ones use the new forecast.
+		a.shared.DoChan("forecast", func() (any, error) {
 			a.forecast.Store(a.foresee())
 			return nil, nil
 		})
@@ -38,18 +36,17 @@ func (a *api) cheapest(within time.Duration, n int) kv.Quorum {
 	// A node may have come back since the forecast was made.
 	if f != nil && time.Since(f.made) <= oldestForecast && len(a.deps.Healing.Behind()) == 0 {
 		for i, curve := range f.curves[n] {
-			// Of writes that this node did not get while it was down, the curve has none.
+			// The curve lacks the writes that this node missed while it was down.
 			if len(curve) >= leastWrites && curve.Stale(within) <= mostStale {
-				return kv.Quorum{Count: i + 1, Word: i + 1}
+				return i + 1, true
 			}
 		}
 	}
-	return majorityOf(n)
+	return 0, false
 }
 
-// foresee asks all members what they have measured. While a node misses what came when it was down, or does not answer, nothing can
-// be foreseen.
-func (a *api) foresee() *forecast {
+// foresee makes a forecast from the measurements of all members. The forecast is empty while a member is behind, or does not answer.
+func (a *API) foresee() *forecast {
 	var doc client.Staleness
 	members, writes, _ := a.gather(&doc)
 	f := &forecast{made: time.Now(), curves: map[int][]staleness.Curve{}}

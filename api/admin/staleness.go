@@ -1,4 +1,4 @@
-package api
+package admin
 
 import (
 	"context"
@@ -23,22 +23,22 @@ import (
 const EndpointStaleness = "operator.staleness"
 
 const (
-	leastWrites = 100  // sampled, for a prediction
-	mostWrites  = 4096 // that a prediction goes by
-	mostTimes   = 100  // in t
+	leastWrites = 100  // samples that a prediction needs
+	mostWrites  = 4096 // samples that a prediction uses
+	mostTimes   = 100  // values of the parameter t
 )
 
-// measured is what one node tells others for the prediction.
+// measured is what a node sends to another one for a prediction.
 type measured struct {
 	staleness.Report
 	Behind []ring.NodeID `json:"behind,omitempty"` // nodes that are alive, and may lack what was written while they were down
 }
 
-func (a *api) serveStaleness(context.Context, ring.NodeID, []byte) ([]byte, error) {
+func (a *API) serveStaleness(context.Context, ring.NodeID, []byte) ([]byte, error) {
 	return web.EncodeJSON(a.measuredHere()), nil
 }
 
-func (a *api) measuredHere() measured {
+func (a *API) measuredHere() measured {
 	m := measured{Report: a.deps.Measured(), Behind: a.deps.Healing.Behind()}
 	for _, h := range a.deps.Healing.Handoff() {
 		if h.Hints > 0 && a.deps.Cluster.Alive(h.Target) {
@@ -48,8 +48,8 @@ func (a *api) measuredHere() measured {
 	return m
 }
 
-// staleness predicts how often a read misses a write, by what all live members have measured.
-func (a *api) staleness(w http.ResponseWriter, _ *http.Request, q web.Query) *web.Problem {
+// Staleness predicts from the measurements of all live members how often a read misses a write.
+func (a *API) Staleness(w http.ResponseWriter, _ *http.Request, q web.Query) *web.Problem {
 	rg := a.deps.Cluster.Ring()
 	doc := client.Staleness{Reader: string(staleness.AnyNode), Behind: []string{}, Unheard: []string{}}
 	var p *web.Problem
@@ -87,7 +87,7 @@ func timesOf(q web.Query, name string, def []float64) ([]float64, *web.Problem) 
 }
 
 // gather asks all live members at once what they have measured.
-func (a *api) gather(doc *client.Staleness) (members []staleness.Member, writes []staleness.Write, checks []staleness.Check) {
+func (a *API) gather(doc *client.Staleness) (members []staleness.Member, writes []staleness.Write, checks []staleness.Check) {
 	ctx, cancel := context.WithTimeout(context.Background(), overviewTimeout)
 	defer cancel()
 	var mu sync.Mutex
@@ -107,7 +107,7 @@ func (a *api) gather(doc *client.Staleness) (members []staleness.Member, writes 
 			members = append(members, staleness.Member{ID: m.ID, Zone: m.Zone, Ways: said.Ways})
 			writes, checks = append(writes, said.Writes...), append(checks, said.Checks...)
 			for _, id := range said.Behind {
-				if name := a.nameOf(id); !slices.Contains(doc.Behind, name) {
+				if name := a.deps.NameOf(id); !slices.Contains(doc.Behind, name) {
 					doc.Behind = append(doc.Behind, name)
 				}
 			}
@@ -119,7 +119,7 @@ func (a *api) gather(doc *client.Staleness) (members []staleness.Member, writes 
 	return members, writes, checks
 }
 
-func (a *api) askMeasured(ctx context.Context, id ring.NodeID) (said measured, err error) {
+func (a *API) askMeasured(ctx context.Context, id ring.NodeID) (said measured, err error) {
 	if id == a.deps.Self {
 		return a.measuredHere(), nil
 	}
@@ -130,7 +130,7 @@ func (a *api) askMeasured(ctx context.Context, id ring.NodeID) (said measured, e
 	return said, json.Unmarshal(body, &said)
 }
 
-// predict fills in the choices of R and W. With fewer than leastWrites samples, only what always holds is told.
+// predict fills in the choices of R and W. With fewer than leastWrites samples, it lists only the choices with R + W > N.
 func predict(doc *client.Staleness, members []staleness.Member, writes []staleness.Write, checks []staleness.Check) {
 	same := slices.DeleteFunc(slices.Clone(writes), func(w staleness.Write) bool { return len(w.Replicas) != doc.N })
 	if len(same) < leastWrites && len(writes) > len(same) {

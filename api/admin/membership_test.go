@@ -1,60 +1,18 @@
-package api
+package admin_test
 
 import (
-	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/ring"
+	"github.com/dunlindb/dunlin/api"
+	"github.com/dunlindb/dunlin/api/admin"
+	"github.com/dunlindb/dunlin/api/apitest"
 )
 
-// fakeMembership takes every change, but for some nodes.
-type fakeMembership struct {
-	applying func() // called by Apply; nil: nothing
-	applied  []MemberChange
-	planned  MemberChange
-}
-
-func (f *fakeMembership) Plan(_ context.Context, c MemberChange) (client.Plan, error) {
-	f.planned = c
-	if c.Bucket == "toomany" {
-		return client.Plan{}, fmt.Errorf("%w: too few members", ErrChangeConflict)
-	}
-	if c.Node == "nobody" {
-		return client.Plan{}, fmt.Errorf("%w: no member is called nobody", ErrChangeConflict)
-	}
-	return client.Plan{Epoch: 2, Moved: 10, Slots: 30, AtRisk: []int{3}, Nodes: []client.PlanShare{{ID: otherID.String(), Name: "other", Before: 4, After: 0, Loses: 4}}}, nil
-}
-
-func (f *fakeMembership) Apply(_ context.Context, c MemberChange) (uint64, error) {
-	if f.applying != nil {
-		f.applying()
-	}
-	if c.Bucket == "toomany" {
-		return 0, fmt.Errorf("%w: too few members", ErrChangeConflict)
-	}
-	switch c.Node {
-	case "nobody":
-		return 0, fmt.Errorf("%w: no member is called nobody", ErrChangeConflict)
-	case "bad":
-		return 0, fmt.Errorf("%w: Weight", ErrChangeInvalid)
-	case "lost":
-		return 0, fmt.Errorf("no majority answers")
-	}
-	f.applied = append(f.applied, c)
-	return 2, nil
-}
-
-func (f *fakeMembership) Transfers() Transfers {
-	return Transfers{Epoch: 2, Live: []uint64{1, 2}, Settled: 1, Waiting: []string{"other"}, From: []ring.NodeID{otherID}, ToFill: 5}
-}
-
 func TestMembershipRoutes(t *testing.T) {
-	w := newWorld(t, Options{})
+	w := newWorld(t, api.Options{})
 	var plan struct {
 		Epoch  int
 		AtRisk []int `json:"partitions_at_risk"`
@@ -89,14 +47,14 @@ func TestMembershipRoutes(t *testing.T) {
 	} {
 		w.want(status, "GET", path, "")
 	}
-	for query, want := range map[string]MemberChange{
+	for query, want := range map[string]admin.MemberChange{
 		"action=bucket&bucket=b&n=5":      {Action: "bucket", Bucket: "b", N: 5},
 		"action=bucket&bucket=b":          {Action: "bucket", Bucket: "b"},
 		"action=join&node=new&weight=2":   {Action: "join", Node: "new", Weight: 2},
 		"action=remove&node=x&force=true": {Action: "remove", Node: "x", Force: true},
 	} {
-		if w.want(200, "GET", "/cluster/plan?"+query, ""); w.membership.planned != want {
-			t.Errorf("%s plans %+v", query, w.membership.planned)
+		if w.want(200, "GET", "/cluster/plan?"+query, ""); w.Membership.Planned != want {
+			t.Errorf("%s plans %+v", query, w.Membership.Planned)
 		}
 	}
 	for path, status := range map[string]int{
@@ -120,9 +78,9 @@ func TestMembershipRoutes(t *testing.T) {
 		}
 	}
 	w.want(405, "GET", "/cluster/leave", "")
-	w.membership.applied = nil
+	w.Membership.Applied = nil
 	w.want(202, "POST", "/cluster/leave", "")
-	if got := w.membership.applied; len(got) != 1 || got[0].Node != selfID.String() {
+	if got := w.Membership.Applied; len(got) != 1 || got[0].Node != apitest.Self.String() {
 		t.Errorf("leave without a name is of %+v", got)
 	}
 	if body := w.want(200, "GET", "/cluster/transfers", "").Body.String(); !strings.Contains(body, `"changing":true`) && !strings.Contains(body, `"changing": true`) {
@@ -132,7 +90,7 @@ func TestMembershipRoutes(t *testing.T) {
 
 // A removal is forced only by who says how many partitions its plan puts at risk.
 func TestForcedRemoval(t *testing.T) {
-	w := newWorld(t, Options{})
+	w := newWorld(t, api.Options{})
 	var plan struct {
 		AtRisk []int `json:"partitions_at_risk"`
 		Lost   []int `json:"partitions_lost"`
@@ -146,17 +104,17 @@ func TestForcedRemoval(t *testing.T) {
 		"/cluster/remove/n2,n3?force=maybe&at_risk=1": 400, "/cluster/remove/n2,n3?force=true&at_risk=-1": 400, "/cluster/leave/n2?force=true": 400,
 		"/cluster/remove/nobody?force=true&at_risk=1": 409,
 	} {
-		if p := problemOf(t, w.want(status, "POST", path, "")); status == 409 && !strings.Contains(path, "nobody") && (p.Parameter != "at_risk" || !strings.Contains(p.Detail, "at_risk=1")) {
+		if p := apitest.ProblemOf(t, w.want(status, "POST", path, "")); status == 409 && !strings.Contains(path, "nobody") && (p.Parameter != "at_risk" || !strings.Contains(p.Detail, "at_risk=1")) {
 			t.Errorf("%s: %+v", path, p)
 		}
 	}
-	if len(w.membership.applied) > 0 {
-		t.Fatalf("%+v", w.membership.applied)
+	if len(w.Membership.Applied) > 0 {
+		t.Fatalf("%+v", w.Membership.Applied)
 	}
 	w.want(202, "POST", "/cluster/remove/n2%2Cn3?force=true&at_risk=1", "")
 	w.want(202, "POST", "/cluster/remove/n2", "")
-	want := []MemberChange{{Action: "remove", Node: "n2,n3", Force: true}, {Action: "remove", Node: "n2"}}
-	if !slices.Equal(w.membership.applied, want) {
-		t.Errorf("%+v", w.membership.applied)
+	want := []admin.MemberChange{{Action: "remove", Node: "n2,n3", Force: true}, {Action: "remove", Node: "n2"}}
+	if !slices.Equal(w.Membership.Applied, want) {
+		t.Errorf("%+v", w.Membership.Applied)
 	}
 }

@@ -1,4 +1,4 @@
-package api
+package admin
 
 import (
 	"context"
@@ -17,14 +17,15 @@ import (
 	"github.com/dunlindb/dunlin/ring"
 )
 
-// holdersJSON says on which nodes a change holds.
+// holdersJSON names the nodes that have stored a change.
 type holdersJSON struct {
 	Nodes []string `json:"nodes"`
-	// Missing, of an answer 202, are the nodes that have not confirmed the change, and those that are down.
+	// Missing, in a 202, names the nodes that have not confirmed the change, and those that are down.
 	Missing []string `json:"missing,omitempty"`
 }
 
-func (a *api) listUsers(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
+// ListUsers lists the users with their rights and the ids of their tokens.
+func (a *API) ListUsers(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
 	doc := struct {
 		Users []client.User `json:"users"`
 	}{[]client.User{}}
@@ -46,8 +47,8 @@ func (a *api) listUsers(w http.ResponseWriter, _ *http.Request, _ web.Query) *we
 	return web.WriteJSON(w, http.StatusOK, doc)
 }
 
-// putUser gives a user other rights, or makes it.
-func (a *api) putUser(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+// PutUser creates a user, or replaces its rights.
+func (a *API) PutUser(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	create, p := q.Boolean("create", false)
 	if p != nil {
 		return p
@@ -87,15 +88,16 @@ func parseGrants(body []byte) (grants []access.Grant, p *web.Problem) {
 	return grants, p
 }
 
-func (a *api) deleteUser(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+// DeleteUser deletes a user and revokes its tokens.
+func (a *API) DeleteUser(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	return a.changeUser(w, r, q, a.deps.Access.Delete)
 }
 
-// maxLife is the longest time that a token may be good for, unless it is good for ever.
+// maxLife is the longest lifetime of a token that expires.
 const maxLife = 10 * 365 * 24 * time.Hour
 
-// createToken is the only answer that ever has the token.
-func (a *api) createToken(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+// CreateToken makes a token. No other answer ever shows it.
+func (a *API) CreateToken(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	life, p := q.Duration("expires", 0, time.Second, maxLife)
 	if p != nil {
 		return p
@@ -109,7 +111,6 @@ func (a *api) createToken(w http.ResponseWriter, r *http.Request, q web.Query) *
 	if err != nil {
 		return a.userFailure(err)
 	}
-	w.Header().Set("Cache-Control", "no-store")
 	held := a.held(w, missing)
 	return web.WriteJSON(w, held.status(http.StatusCreated), struct {
 		Token string `json:"token"`
@@ -118,15 +119,15 @@ func (a *api) createToken(w http.ResponseWriter, r *http.Request, q web.Query) *
 	}{token, access.TokenID(token), held})
 }
 
-// revoke revokes one token, or all tokens of a user where the path names none.
-func (a *api) revoke(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+// Revoke revokes one token, or all tokens of a user where the path names none.
+func (a *API) Revoke(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	return a.changeUser(w, r, q, func(ctx context.Context, user string) ([]ring.NodeID, error) {
 		return a.deps.Access.Revoke(ctx, user, r.PathValue("token"))
 	})
 }
 
-// changeUser makes a change, and answers where it holds.
-func (a *api) changeUser(w http.ResponseWriter, r *http.Request, q web.Query, change func(context.Context, string) ([]ring.NodeID, error)) *web.Problem {
+// changeUser makes a change, and answers with the nodes that have stored it.
+func (a *API) changeUser(w http.ResponseWriter, r *http.Request, q web.Query, change func(context.Context, string) ([]ring.NodeID, error)) *web.Problem {
 	user, ctx, cancel, p := a.userOf(r, q)
 	if p != nil {
 		return p
@@ -140,9 +141,9 @@ func (a *api) changeUser(w http.ResponseWriter, r *http.Request, q web.Query, ch
 	return web.WriteJSON(w, held.status(http.StatusOK), held)
 }
 
-// userOf reads the user of a path, and begins the time of the request. The caller ends it by cancel.
-func (a *api) userOf(r *http.Request, q web.Query) (user string, ctx context.Context, cancel context.CancelFunc, p *web.Problem) {
-	timeout, p := q.Timeout(a.opt.DefaultTimeout)
+// userOf reads the user of the path, and returns a context with the request's timeout. The caller calls cancel.
+func (a *API) userOf(r *http.Request, q web.Query) (user string, ctx context.Context, cancel context.CancelFunc, p *web.Problem) {
+	timeout, p := q.Timeout(a.deps.DefaultTimeout)
 	if p != nil {
 		return "", nil, nil, p
 	}
@@ -150,18 +151,18 @@ func (a *api) userOf(r *http.Request, q web.Query) (user string, ctx context.Con
 	if err != nil {
 		return "", nil, nil, web.BadParameter("user", "the path cannot be read: "+err.Error())
 	}
-	ctx, cancel = a.timeouts.Working(r.Context(), timeout)
+	ctx, cancel = a.deps.Timeouts.Working(r.Context(), timeout)
 	return user, ctx, cancel, nil
 }
 
-// held says where a change holds, given the members that miss it.
-func (a *api) held(w http.ResponseWriter, missing []ring.NodeID) holdersJSON {
+// held sorts the members into those that have stored a change and those that have not.
+func (a *API) held(w http.ResponseWriter, missing []ring.NodeID) holdersJSON {
 	j := holdersJSON{Nodes: []string{}}
-	for _, m := range a.epochs().Members() {
+	for _, m := range a.deps.Epochs().Members() {
 		if slices.Contains(missing, m.ID) {
-			j.Missing = append(j.Missing, a.nameOf(m.ID))
+			j.Missing = append(j.Missing, a.deps.NameOf(m.ID))
 		} else {
-			j.Nodes = append(j.Nodes, a.nameOf(m.ID))
+			j.Nodes = append(j.Nodes, a.deps.NameOf(m.ID))
 		}
 	}
 	if len(j.Missing) > 0 {
@@ -178,7 +179,7 @@ func (j holdersJSON) status(complete int) int {
 	return complete
 }
 
-func (a *api) userFailure(err error) *web.Problem {
+func (a *API) userFailure(err error) *web.Problem {
 	switch {
 	case errors.Is(err, access.ErrInvalid):
 		return web.BadRequest(err.Error())

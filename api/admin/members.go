@@ -1,16 +1,16 @@
-package api
+package admin
 
 import (
 	"encoding/hex"
 	"net/http"
-	"slices"
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/ring"
 )
 
-func (a *api) members(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
+// Members lists the known nodes.
+func (a *API) Members(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
 	epoch, members := a.describe(a.deps.Cluster.Members())
 	return web.WriteJSON(w, http.StatusOK, struct {
 		Epoch   uint64          `json:"epoch"`
@@ -19,7 +19,7 @@ func (a *api) members(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.
 }
 
 // describe returns members as JSON, and the epoch of the layout that this node uses; 0: none yet.
-func (a *api) describe(members []Member) (epoch uint64, out []client.Member) {
+func (a *API) describe(members []Member) (epoch uint64, out []client.Member) {
 	owned := map[ring.NodeID]int{}
 	if rg := a.deps.Cluster.Ring(); rg != nil {
 		epoch = rg.Epoch()
@@ -39,9 +39,9 @@ func (a *api) describe(members []Member) (epoch uint64, out []client.Member) {
 	return epoch, out
 }
 
-// ring shows the owners of each partition in preference order. An owner is an index into the list of members, since ids would make
+// Ring shows the owners of each partition in preference order. An owner is an index into the list of members, since ids would make
 // the answer long.
-func (a *api) ring(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
+func (a *API) Ring(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
 	type owner struct {
 		ID     string `json:"id"`
 		Name   string `json:"name"`
@@ -66,7 +66,7 @@ func (a *api) ring(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Pro
 		// Buckets have partitions of their own, from First on.
 		Buckets []numbered `json:"buckets"`
 	}{
-		Epoch: l.Epoch, Cluster: l.Cluster, ClusterID: clusterID(rg), N: rg.N(),
+		Epoch: l.Epoch, Cluster: l.Cluster, ClusterID: ClusterID(rg), N: rg.N(),
 		Partitions: l.Partitions, Owners: make([][]int, rg.Partitions()), Buckets: []numbered{},
 	}
 	for _, b := range l.Buckets {
@@ -86,53 +86,8 @@ func (a *api) ring(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Pro
 	return web.WriteJSON(w, http.StatusOK, doc)
 }
 
-func clusterID(rg *ring.Ring) string {
+// ClusterID returns the id of the cluster as answers show it.
+func ClusterID(rg *ring.Ring) string {
 	id := rg.Layout().ClusterID
 	return hex.EncodeToString(id[:])
-}
-
-// ringOfKey shows a key's partition and preference list, and the primaries among which a write needs its quorum.
-func (a *api) ringOfKey(w http.ResponseWriter, r *http.Request, _ web.Query) *web.Problem {
-	t, p := a.targetOf(r)
-	if p != nil {
-		return p
-	}
-	type preferred struct {
-		Node  string `json:"node"`
-		ID    string `json:"id"`
-		Role  string `json:"role"`
-		Alive bool   `json:"alive"`
-	}
-	type quorum struct {
-		Epoch     uint64   `json:"epoch"`
-		Primaries []string `json:"primaries"`
-	}
-	doc := struct {
-		Bucket string `json:"bucket"`
-		keyText
-		Partition  int         `json:"partition"`
-		Epoch      uint64      `json:"epoch"`
-		N          int         `json:"n"`
-		Preference []preferred `json:"preference"`
-		Writes     []quorum    `json:"writes"` // each needs its quorum; several while members change
-		ClusterID  string      `json:"cluster_id"`
-	}{ClusterID: clusterID(t.Ring), Bucket: t.Bucket, keyText: textOfKey(t.Key), Partition: t.Ring.Partition(t.Bucket, t.Key), Epoch: t.Ring.Epoch(), N: t.n}
-	primaries := t.Ring.Primaries(doc.Partition)
-	for _, id := range t.Ring.Walk(doc.Partition) {
-		role := "fallback"
-		if slices.Contains(primaries, id) {
-			role = "primary"
-		}
-		alive := id == a.deps.Self || a.deps.Cluster.Alive(id)
-		doc.Preference = append(doc.Preference, preferred{a.nameOf(id), id.String(), role, alive})
-	}
-	epochs := a.deps.Cluster.Epochs()
-	for _, rg := range epochs.Rings() {
-		q := quorum{Epoch: rg.Epoch()}
-		for _, id := range rg.Primaries(epochs.Partition(t.Bucket, t.Key)) {
-			q.Primaries = append(q.Primaries, a.nameOf(id))
-		}
-		doc.Writes = append(doc.Writes, q)
-	}
-	return web.WriteJSON(w, http.StatusOK, doc)
 }

@@ -1,4 +1,4 @@
-package api
+package admin_test
 
 import (
 	"encoding/json"
@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dunlindb/dunlin/api"
+	"github.com/dunlindb/dunlin/api/admin"
+	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/ring"
@@ -15,7 +18,7 @@ import (
 // manage does a request as the operator.
 func (w *world) manage(status int, method, target, body string) *httptest.ResponseRecorder {
 	w.t.Helper()
-	return w.want(status, method, target, body, "Authorization", "Bearer "+access.OperatorCredential(clusterSecret, w.clock))
+	return w.want(status, method, target, body, "Authorization", "Bearer "+access.OperatorCredential(apitest.Secret, w.clock))
 }
 
 // madeToken reads the answer to a POST.
@@ -29,7 +32,7 @@ func madeToken(t *testing.T, answer *httptest.ResponseRecorder) (token, id strin
 }
 
 func TestUsers(t *testing.T) {
-	w := newWorld(t, Options{})
+	w := newWorld(t, api.Options{})
 	const all = `{"nodes":["n1","n2","n3"]}` + "\n"
 	if got := w.manage(200, "PUT", "/access/users/shop?create=true", `{"write":["orders","cart-*"],"read":["catalogue"]}`); got.Body.String() != all {
 		t.Errorf("PUT: %s", got.Body)
@@ -39,7 +42,7 @@ func TestUsers(t *testing.T) {
 	if made.Header().Get("Cache-Control") != "no-store" {
 		t.Error("a proxy may keep the token")
 	}
-	if c, err := w.access.Identify(token); err != nil || c.Token != id || !c.May(access.Write, "cart-7") || c.May(access.Write, "catalogue") {
+	if c, err := w.Access.Identify(token); err != nil || c.Token != id || !c.May(access.Write, "cart-7") || c.May(access.Write, "catalogue") {
 		t.Errorf("%+v, %v", c, err)
 	}
 	list := w.manage(200, "GET", "/access/users", "").Body.String()
@@ -62,7 +65,7 @@ func TestUsers(t *testing.T) {
 		t.Errorf("a token without an end: %s", list)
 	}
 	w.manage(200, "DELETE", "/access/users/shop/tokens", "")
-	if _, err := w.access.Identify(forever); err == nil {
+	if _, err := w.Access.Identify(forever); err == nil {
 		t.Error("a revoked token counts")
 	}
 	w.manage(200, "DELETE", "/access/users/shop", "")
@@ -73,13 +76,13 @@ func TestUsers(t *testing.T) {
 
 // The answer to each change says where it holds.
 func TestChangesOfUsersNameWhoMissesThem(t *testing.T) {
-	w := newWorld(t, Options{})
-	w.peers.deaf = map[ring.NodeID]bool{otherID: true}
+	w := newWorld(t, api.Options{})
+	w.Peers.Deaf = map[ring.NodeID]bool{apitest.Other: true}
 	for _, x := range []struct{ method, path, body string }{
 		{"PUT", "/access/users/shop", `{}`}, {"POST", "/access/users/shop/tokens", ""}, {"DELETE", "/access/users/shop/tokens", ""}, {"DELETE", "/access/users/shop", ""},
 	} {
 		answer := w.manage(202, x.method, x.path, x.body)
-		var held holdersJSON
+		var held admin.HoldersJSON
 		if err := json.Unmarshal(answer.Body.Bytes(), &held); err != nil || !slices.Equal(held.Nodes, []string{"n1", "n3"}) || !slices.Equal(held.Missing, []string{"n2"}) ||
 			answer.Header().Get(web.HeaderMissing) != "n2" {
 			t.Errorf("%s %s: %s, %v", x.method, x.path, answer.Body, err)
@@ -88,7 +91,7 @@ func TestChangesOfUsersNameWhoMissesThem(t *testing.T) {
 }
 
 func TestUsersRefuse(t *testing.T) {
-	w := newWorld(t, Options{})
+	w := newWorld(t, api.Options{})
 	w.manage(200, "PUT", "/access/users/shop", `{"read":["orders"]}`)
 	for _, x := range []struct {
 		status                 int
@@ -109,13 +112,13 @@ func TestUsersRefuse(t *testing.T) {
 		{404, "DELETE", "/access/users/nobody/tokens", "", ""},
 		{404, "DELETE", "/access/users/shop/tokens/0123456789ab", "", ""},
 	} {
-		if p := problemOf(t, w.manage(x.status, x.method, x.path, x.body)); p.Parameter != x.of || p.Outcome != "none" {
+		if p := apitest.ProblemOf(t, w.manage(x.status, x.method, x.path, x.body)); p.Parameter != x.of || p.Outcome != "none" {
 			t.Errorf("%s %s %s: %+v", x.method, x.path, x.body, p)
 		}
 	}
-	if u := w.access.Users(); len(u) != 1 || len(u[0].Grants) != 1 || len(u[0].Tokens) != 0 {
+	if u := w.Access.Users(); len(u) != 1 || len(u[0].Grants) != 1 || len(u[0].Tokens) != 0 {
 		t.Errorf("refused, and yet changed: %+v", u)
 	}
-	w.store.err = errBroken
+	w.Store.Err = apitest.ErrBroken
 	w.manage(500, "POST", "/access/users/shop/tokens", "")
 }

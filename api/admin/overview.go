@@ -1,4 +1,4 @@
-package api
+package admin
 
 import (
 	"context"
@@ -15,11 +15,6 @@ import (
 	"github.com/dunlindb/dunlin/ring"
 )
 
-// Peers calls other nodes.
-type Peers interface {
-	Call(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error)
-}
-
 // EndpointReport returns a node's report as JSON. Later programs may add fields.
 const EndpointReport = "operator.report"
 
@@ -32,7 +27,7 @@ type report struct {
 	Reason    string            `json:"reason,omitempty"` // why the node is not ready, or why it is not known whether it is
 	Degraded  []string          `json:"degraded,omitempty"`
 	Version   string            `json:"version,omitempty"`
-	Access    string            `json:"access,omitempty"`  // open or required; older programs, which are open, do not say it
+	Access    string            `json:"access,omitempty"`  // open or required; older programs, which are open, leave it out
 	Warning   string            `json:"warning,omitempty"` // the node is open, and nobody has decided so
 	Transfers *client.Transfers `json:"transfers,omitempty"`
 }
@@ -49,26 +44,17 @@ type overviewJSON struct {
 	Members []memberReport `json:"members"`
 }
 
-// Handlers answer other nodes' calls, by endpoint.
-func (h *Handler) Handlers() map[string]func(context.Context, ring.NodeID, []byte) ([]byte, error) {
-	return map[string]func(context.Context, ring.NodeID, []byte) ([]byte, error){
-		EndpointReport:    h.api.serveReport,
-		EndpointRepair:    h.api.serveRepair,
-		EndpointStaleness: h.api.serveStaleness,
-	}
-}
-
-func (a *api) serveReport(context.Context, ring.NodeID, []byte) ([]byte, error) {
+func (a *API) serveReport(context.Context, ring.NodeID, []byte) ([]byte, error) {
 	return web.EncodeJSON(a.report()), nil
 }
 
-// overview asks all members at once. Requests that arrive while it asks share its answer, so many requests cost no more than one.
-func (a *api) overview(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
-	doc, _, _ := a.overviews.Do("", func() (any, error) { return a.askAll(), nil })
+// Overview asks all members at once. Requests that arrive while it asks share its answer, so many requests cost no more than one.
+func (a *API) Overview(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
+	doc, _, _ := a.shared.Do("", func() (any, error) { return a.askAll(), nil })
 	return web.WriteJSON(w, http.StatusOK, doc)
 }
 
-func (a *api) askAll() overviewJSON {
+func (a *API) askAll() overviewJSON {
 	ctx, cancel := context.WithTimeout(context.Background(), overviewTimeout)
 	defer cancel()
 	members := a.deps.Cluster.Members()
@@ -82,7 +68,7 @@ func (a *api) askAll() overviewJSON {
 	return doc
 }
 
-func (a *api) ask(ctx context.Context, m Member) report {
+func (a *API) ask(ctx context.Context, m Member) report {
 	switch {
 	case m.ID == a.deps.Self:
 		return a.report()
@@ -106,8 +92,8 @@ func (a *api) ask(ctx context.Context, m Member) report {
 	return report{Reason: "cannot be asked: " + err.Error()}
 }
 
-// askAsClient asks a node's /readyz, which tells only whether the node is ready.
-func (a *api) askAsClient(ctx context.Context, m Member) (said report, answered bool) {
+// askAsClient asks a node's /readyz, which says only whether the node is ready.
+func (a *API) askAsClient(ctx context.Context, m Member) (said report, answered bool) {
 	c, err := client.New([]string{m.HTTP}, client.Options{HTTPClient: a.asClient, Tries: 1})
 	if err != nil {
 		return said, false
@@ -124,9 +110,10 @@ func (a *api) askAsClient(ctx context.Context, m Member) (said report, answered 
 }
 
 // report returns this node's report.
-func (a *api) report() report {
-	said := report{Ready: new(true), Degraded: a.deps.Cluster.Degraded(), Version: a.deps.Version, Access: "open", Warning: a.exposed()}
-	if a.required.Load() {
+func (a *API) report() report {
+	required, warning := a.deps.Credentials()
+	said := report{Ready: new(true), Degraded: a.deps.Cluster.Degraded(), Version: a.deps.Version, Access: "open", Warning: warning}
+	if required {
 		said.Access = "required"
 	}
 	if err := a.deps.Cluster.Ready(); err != nil {

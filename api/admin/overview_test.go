@@ -1,4 +1,4 @@
-package api
+package admin_test
 
 import (
 	"context"
@@ -12,16 +12,19 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/api"
+	"github.com/dunlindb/dunlin/api/admin"
+	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/api/web"
 )
 
-func (w *world) overview() overviewJSON {
+func (w *world) overview() admin.OverviewJSON {
 	w.t.Helper()
-	var doc overviewJSON
+	var doc admin.OverviewJSON
 	if err := json.Unmarshal(w.want(200, "GET", "/cluster/overview", "").Body.Bytes(), &doc); err != nil {
 		w.t.Fatal(err)
 	}
-	if len(doc.Members) != 3 || doc.Node != "n1" || doc.ID != selfID.String() {
+	if len(doc.Members) != 3 || doc.Node != "n1" || doc.ID != apitest.Self.String() {
 		w.t.Fatalf("%+v", doc)
 	}
 	return doc
@@ -29,16 +32,16 @@ func (w *world) overview() overviewJSON {
 
 // Each node says itself how it is, also to a node that is not ready.
 func TestOverviewAsksAllMembers(t *testing.T) {
-	w, other := newWorld(t, Options{}), newWorld(t, Options{})
-	other.cluster.ready = errors.New("not ready: refused by n1")
-	w.cluster.degraded = []string{"disk full"}
-	w.peers.answer = func(ctx context.Context, endpoint string, body []byte) ([]byte, error) {
-		return other.handler.Handlers()[endpoint](ctx, selfID, body)
+	w, other := newWorld(t, api.Options{}), newWorld(t, api.Options{})
+	other.Cluster.NotReady = errors.New("not ready: refused by n1")
+	w.Cluster.Refuses = []string{"disk full"}
+	w.Peers.Answer = func(ctx context.Context, endpoint string, body []byte) ([]byte, error) {
+		return other.handler.Handlers()[endpoint](ctx, apitest.Self, body)
 	}
 	for range 2 {
 		doc := w.overview()
 		n1, n2, n3 := doc.Members[0], doc.Members[1], doc.Members[2]
-		if ready := w.cluster.ready == nil; *n1.Ready != ready || n1.Degraded[0] != "disk full" || n1.Version != "1.2.3" || n1.Transfers.PartitionsToFill != 5 {
+		if ready := w.Cluster.NotReady == nil; *n1.Ready != ready || n1.Degraded[0] != "disk full" || n1.Version != "1.2.3" || n1.Transfers.PartitionsToFill != 5 {
 			t.Errorf("%+v", n1)
 		}
 		if *n2.Ready || n2.Reason != "refused by n1" || !n2.Alive || n2.Partitions != 16 {
@@ -47,27 +50,27 @@ func TestOverviewAsksAllMembers(t *testing.T) {
 		if *n3.Ready || n3.Reason != "does not answer" || n3.Alive {
 			t.Errorf("%+v", n3)
 		}
-		w.cluster.ready = errBroken
+		w.Cluster.NotReady = apitest.ErrBroken
 	}
 	w.want(400, "GET", "/cluster/overview?x=1", "")
 }
 
 // A member that does not know the question, or refuses connections between nodes, still answers clients.
 func TestOverviewOfAMemberThatAnswersOnlyClients(t *testing.T) {
-	w := newWorld(t, Options{})
+	w := newWorld(t, api.Options{})
 	var joining atomic.Bool
 	server := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-		rw.Header().Set(headerNode, "n2")
+		rw.Header().Set("Dunlin-Node", "n2")
 		if r.URL.Path != "/readyz" || joining.Load() {
 			web.NewProblem(http.StatusServiceUnavailable, "not-ready", "not ready: joining").Write(rw)
 		}
 	}))
 	defer server.Close()
-	w.peers.deaf[otherID] = true
-	if n2 := w.overview().Members[1]; n2.Ready != nil || !strings.Contains(n2.Reason, errBroken.Error()) {
+	w.Peers.Deaf[apitest.Other] = true
+	if n2 := w.overview().Members[1]; n2.Ready != nil || !strings.Contains(n2.Reason, apitest.ErrBroken.Error()) {
 		t.Errorf("without an address: %+v", n2)
 	}
-	w.cluster.n2 = strings.TrimPrefix(server.URL, "http://")
+	w.Cluster.OtherHTTP = strings.TrimPrefix(server.URL, "http://")
 	if n2 := w.overview().Members[1]; n2.Ready == nil || !*n2.Ready {
 		t.Errorf("%+v", n2)
 	}
@@ -79,8 +82,8 @@ func TestOverviewOfAMemberThatAnswersOnlyClients(t *testing.T) {
 
 func TestOverviewDoesNotWaitForASlowMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, Options{})
-		w.peers.answer = func(ctx context.Context, _ string, _ []byte) ([]byte, error) {
+		w := newWorld(t, api.Options{})
+		w.Peers.Answer = func(ctx context.Context, _ string, _ []byte) ([]byte, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}

@@ -1,9 +1,8 @@
-package api
+package admin
 
 import "fmt"
 
-// FewerReplicas says what it costs when some keys get fewer replicas in a cluster of so many members. It is empty when they do
-// not.
+// FewerReplicas describes what gets worse when the replicas of some keys go from before to after. If after is not lower, it returns "".
 func FewerReplicas(keys string, before, after, members int) string {
 	if after >= before {
 		return ""

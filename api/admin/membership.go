@@ -1,4 +1,4 @@
-package api
+package admin
 
 import (
 	"context"
@@ -19,7 +19,7 @@ import (
 type Membership interface {
 	// Plan returns what a change would move. Nothing changes.
 	Plan(ctx context.Context, c MemberChange) (client.Plan, error)
-	// Apply makes a change. When Apply returns, the change is decided. It goes on in the background.
+	// Apply makes a change. It returns when the members have decided it. Data then moves in the background.
 	Apply(ctx context.Context, c MemberChange) (epoch uint64, err error)
 	// Transfers returns the progress of the present change, as far as this node knows it.
 	Transfers() Transfers
@@ -115,7 +115,8 @@ func plannedBucket(q web.Query) (MemberChange, *web.Problem) {
 	return MemberChange{Action: "bucket", Bucket: q.Value("bucket"), N: n}, p
 }
 
-func (a *api) plan(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+// Plan shows what a change of the members would move.
+func (a *API) Plan(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	c, p := planned(q)
 	if p != nil {
 		return p
@@ -130,9 +131,9 @@ func (a *api) plan(w http.ResponseWriter, r *http.Request, q web.Query) *web.Pro
 	return web.WriteJSON(w, http.StatusOK, plan)
 }
 
-// change returns the handler of one action.
-func change(action string) handler {
-	return func(a *api, w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+// Change returns the handler of one action of MemberChange.
+func Change(action string) Handler {
+	return func(a *API, w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 		timeout, p := q.Timeout(15 * time.Second)
 		if p != nil {
 			return p
@@ -167,7 +168,7 @@ func change(action string) handler {
 }
 
 // checkForced allows a forced removal only if the operator has seen the plan: at_risk must be the number of partitions at risk in it.
-func (a *api) checkForced(ctx context.Context, q web.Query, c *MemberChange) (p *web.Problem) {
+func (a *API) checkForced(ctx context.Context, q web.Query, c *MemberChange) (p *web.Problem) {
 	if c.Force, p = q.Boolean("force", false); p != nil || !c.Force {
 		return p
 	}
@@ -198,11 +199,12 @@ func changeProblem(err error) *web.Problem {
 	return p
 }
 
-func (a *api) transfers(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
+// Transfers shows the progress of a change of the members.
+func (a *API) Transfers(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
 	return web.WriteJSON(w, http.StatusOK, a.transfersNow())
 }
 
-func (a *api) transfersNow() client.Transfers {
+func (a *API) transfersNow() client.Transfers {
 	t := a.deps.Membership.Transfers()
 	return client.Transfers{
 		Epoch: t.Epoch, LiveEpochs: append([]uint64{}, t.Live...), SettledEpoch: t.Settled, Changing: len(t.Live) > 1, WaitingFor: append([]string{}, t.Waiting...),
@@ -210,12 +212,4 @@ func (a *api) transfersNow() client.Transfers {
 		Objects: t.Objects, Bytes: t.Bytes, BytesPerSecond: t.BytesPerS, RemainingSeconds: t.Remaining.Seconds(),
 		From: a.namesOf(t.From), NotAnswering: a.namesOf(t.Silent),
 	}
-}
-
-func (a *api) namesOf(ids []ring.NodeID) []string {
-	out := make([]string, len(ids))
-	for i, id := range ids {
-		out[i] = a.nameOf(id)
-	}
-	return out
 }

@@ -1,0 +1,123 @@
+package admin
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"github.com/dunlindb/dunlin/api/web"
+	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/staleness"
+	"github.com/dunlindb/dunlin/ring"
+)
+
+// Buckets keeps bucket properties; buckets.Registry satisfies it.
+type Buckets interface {
+	// Get returns a bucket's properties; it is called for every request.
+	Get(bucket string) buckets.Properties
+	// Set changes them and returns the live members that have not confirmed.
+	Set(ctx context.Context, bucket string, patch buckets.Patch) (missing []ring.NodeID, err error)
+	// Names returns the buckets that have properties, sorted.
+	Names() []string
+	// Held returns the buckets in which live members have, or had, keys, and the nodes that reported theirs.
+	Held(ctx context.Context) (names []string, heard []ring.NodeID)
+}
+
+// Cluster knows the members of the cluster, and which of them answer.
+type Cluster interface {
+	// Ready returns nil when this node may serve, otherwise the reason why not.
+	Ready() error
+	// Degraded lists what this node refuses although it is ready, one line each.
+	Degraded() []string
+	// Ring returns the ownership map that reads use. Before the node is ready, it may be nil.
+	Ring() *ring.Ring
+	// Epochs returns all live epochs: Ring's and, while the layout changes, newer and older ones. Before the node is ready, it
+	// may be nil.
+	Epochs() *ring.Epochs
+	// Members returns the members and every other node that is known, in the order to show them.
+	Members() []Member
+	Alive(id ring.NodeID) bool
+	// Name returns a node's name, or "" when it is not known.
+	Name(id ring.NodeID) string
+}
+
+// Member is one node as others see it.
+type Member struct {
+	ID                ring.NodeID
+	Name              string
+	HTTP, RPC, Gossip string // addresses, host:port; "" where unknown
+	Zone              string
+	Weight            int
+	State             string
+	Alive             bool
+	Epoch             uint64 // newest that it published
+}
+
+// Peers calls other nodes.
+type Peers interface {
+	Call(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error)
+}
+
+// Deps are what the handlers need. All fields are required.
+type Deps struct {
+	Self    ring.NodeID
+	Name    string // of this node
+	Version string // of the program
+
+	Buckets    Buckets
+	Access     *access.Registry
+	Cluster    Cluster
+	Healing    Healing
+	Membership Membership
+	Peers      Peers
+	Measured   func() staleness.Report // what this node has measured of its reads and writes
+
+	// Epochs is Cluster.Epochs, but keeps returning the last ones after the node has left.
+	Epochs func() *ring.Epochs
+	// NameOf returns a node's name, or else its id.
+	NameOf func(ring.NodeID) string
+	// Judge refuses a request whose sender lacks a right to a bucket at this moment.
+	Judge func(r *http.Request, least access.Right, bucket string) *web.Problem
+	// Credentials reports whether the node requires credentials. The warning is set if it does not, and no operator chose that.
+	Credentials func() (required bool, warning string)
+
+	R, W           string // the node's defaults
+	DefaultTimeout time.Duration
+	Timeouts       web.Timeouts
+	Log            *slog.Logger
+}
+
+// API has the handlers. It is safe for concurrent use.
+type API struct {
+	deps     Deps
+	shared   singleflight.Group       // questions to all members
+	forecast atomic.Pointer[forecast] // the latest; nil: none yet
+	asClient *http.Client             // asks other nodes as their clients do, never through a proxy
+}
+
+// Handler answers one request. A problem that it returns becomes the answer.
+type Handler func(a *API, w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem
+
+// New returns the handlers. It starts nothing.
+func New(d Deps) *API {
+	return &API{deps: d, asClient: &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}}
+}
+
+// Endpoints returns the handlers of other nodes' calls, by endpoint.
+func (a *API) Endpoints() map[string]peer.Handler {
+	return map[string]peer.Handler{EndpointReport: a.serveReport, EndpointRepair: a.serveRepair, EndpointStaleness: a.serveStaleness}
+}
+
+func (a *API) namesOf(ids []ring.NodeID) []string {
+	out := make([]string, len(ids))
+	for i, id := range ids {
+		out[i] = a.deps.NameOf(id)
+	}
+	return out
+}

@@ -1,0 +1,207 @@
+package admin
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/dunlindb/dunlin/api/web"
+	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/ring"
+)
+
+// propertiesJSON are the properties as GET shows them and PUT accepts them. If the bucket has no R or W, the node's default is shown.
+type propertiesJSON struct {
+	Bucket string `json:"bucket"`
+	N      int    `json:"n"`
+	// ReadN is the old n, which reads use while n is being changed.
+	ReadN    int     `json:"n_of_reads,omitempty"`
+	R        string  `json:"r"`
+	W        string  `json:"w"`
+	Conflict string  `json:"conflict"`
+	TTL      *string `json:"ttl"` // null: values do not expire
+	Session  bool    `json:"session,omitempty"`
+	// Missing, in a 202, names the live members that have not confirmed the change yet.
+	Missing []string `json:"missing,omitempty"`
+	// Epoch, in a 202, is the epoch of the layout that changes n. Progress is the path to watch.
+	Epoch    uint64 `json:"epoch,omitempty"`
+	Progress string `json:"progress,omitempty"`
+	// Cost, in a 202, says what gets worse with the new n.
+	Cost string `json:"cost,omitempty"`
+}
+
+func (a *API) properties(bucket string) propertiesJSON {
+	p := a.deps.Buckets.Get(bucket)
+	e := a.deps.Epochs()
+	j := propertiesJSON{
+		Bucket: bucket, N: e.Newest().Layout().NFor(bucket), R: cmp.Or(p.R, a.deps.R), W: cmp.Or(p.W, a.deps.W),
+		Conflict: p.Conflict(), Session: p.Session,
+	}
+	if now := e.Reading().Layout().NFor(bucket); now != j.N {
+		j.ReadN = now
+	}
+	if p.TTL > 0 {
+		ttl := p.TTL.String()
+		j.TTL = &ttl
+	}
+	return j
+}
+
+// ListBuckets lists the buckets that have properties, or of which a live member has keys. A user sees only those that it may read.
+func (a *API) ListBuckets(w http.ResponseWriter, r *http.Request, _ web.Query) *web.Problem {
+	ctx, cancel := a.deps.Timeouts.Working(r.Context(), a.deps.DefaultTimeout)
+	defer cancel()
+	held, heard := a.deps.Buckets.Held(ctx)
+	names := slices.Concat(a.deps.Buckets.Names(), held)
+	slices.Sort(names)
+	doc := struct {
+		Buckets []propertiesJSON `json:"buckets"`
+		Missing []string         `json:"missing,omitempty"` // members whose buckets may be absent
+	}{Buckets: []propertiesJSON{}}
+	for _, name := range slices.Compact(names) {
+		if a.deps.Judge(r, access.Read, name) != nil {
+			continue
+		}
+		doc.Buckets = append(doc.Buckets, a.properties(name))
+	}
+	doc.Missing = a.namesOf(unheard(a.deps.Epochs().Reading(), heard))
+	return web.WriteJSON(w, http.StatusOK, doc)
+}
+
+// unheard lists the members that were not heard. If a majority of each partition's primaries was heard, the list is empty: then
+// every bucket that a quorum of replicas holds is known.
+func unheard(r *ring.Ring, heard []ring.NodeID) (out []ring.NodeID) {
+	known := func(id ring.NodeID) bool { return slices.Contains(heard, id) }
+	for p := range r.Partitions() {
+		primaries, n := r.Primaries(p), 0
+		for _, id := range primaries {
+			if known(id) {
+				n++
+			}
+		}
+		if n > len(primaries)/2 {
+			continue
+		}
+		for _, m := range r.Members() {
+			if !known(m.ID) {
+				out = append(out, m.ID)
+			}
+		}
+		return out
+	}
+	return nil
+}
+
+// GetBucket shows the properties of a bucket.
+func (a *API) GetBucket(w http.ResponseWriter, r *http.Request, _ web.Query) *web.Problem {
+	bucket, p := web.BucketOf(r)
+	if p != nil {
+		return p
+	}
+	return web.WriteJSON(w, http.StatusOK, a.properties(bucket))
+}
+
+const maxProperties = 64 << 10 // bytes of a PUT of properties
+
+// readChange reads the body of a change to a bucket, or to users, and refuses it if the right to the bucket was taken back meanwhile.
+func (a *API) readChange(w http.ResponseWriter, r *http.Request, bucket string) ([]byte, *web.Problem) {
+	if p := web.CheckJSONType(r); p != nil {
+		return nil, p
+	}
+	body, p := a.deps.Timeouts.ReadBody(w, r, maxProperties)
+	if p != nil {
+		return nil, p
+	}
+	return body, a.deps.Judge(r, access.Admin, bucket)
+}
+
+// PutBucket changes the properties that the body names.
+func (a *API) PutBucket(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+	bucket, p := web.BucketOf(r)
+	if p != nil {
+		return p
+	}
+	timeout, p := q.Timeout(a.deps.DefaultTimeout)
+	if p != nil {
+		return p
+	}
+	body, p := a.readChange(w, r, bucket)
+	if p != nil {
+		return p
+	}
+	patch, n, p := a.parsePatch(body, bucket)
+	if p != nil {
+		return p
+	}
+	ctx, cancel := a.deps.Timeouts.Working(r.Context(), timeout)
+	defer cancel()
+	epoch, cost, p := a.changeN(r.WithContext(ctx), bucket, n) // first: it may be refused, with nothing done
+	if p != nil {
+		return p
+	}
+	var missing []ring.NodeID
+	if patch != (buckets.Patch{}) || epoch == 0 {
+		ctx, cancel := a.deps.Timeouts.Working(r.Context(), timeout) // the change of n may have used up the first timeout
+		defer cancel()
+		var err error
+		if missing, err = a.deps.Buckets.Set(ctx, bucket, patch); err != nil {
+			return a.bucketFailure(err)
+		}
+	}
+	j := a.properties(bucket)
+	if epoch > 0 {
+		if j.N != *n { // this node is not prepared for it yet
+			j.N, j.ReadN = *n, j.N
+		}
+		j.Epoch, j.Progress, j.Cost = epoch, web.Link(r, "/cluster/transfers"), cost
+		w.Header().Set("Location", j.Progress)
+	}
+	if len(missing) > 0 {
+		j.Missing = a.namesOf(missing)
+		w.Header().Set(web.HeaderMissing, strings.Join(j.Missing, ", "))
+	}
+	if len(missing) > 0 || epoch > 0 {
+		return web.WriteJSON(w, http.StatusAccepted, j)
+	}
+	return web.WriteJSON(w, http.StatusOK, j)
+}
+
+// changeN asks the members to decide on a new n. It returns the epoch of the decision and the cost of the new n in words. If the
+// bucket has this n already, nothing is decided and the epoch is 0. All members take part in the change, and no other one can be made
+// meanwhile, so the right to the bucket is not enough.
+func (a *API) changeN(r *http.Request, bucket string, n *int) (epoch uint64, cost string, p *web.Problem) {
+	l := a.deps.Epochs().Newest().Layout()
+	if n == nil || *n == l.NFor(bucket) {
+		return 0, "", nil
+	}
+	if p := a.deps.Judge(r, access.Admin, access.Everything); p != nil {
+		return 0, "", p.About("n")
+	}
+	epoch, err := a.deps.Membership.Apply(r.Context(), MemberChange{Action: "bucket", Bucket: bucket, N: *n})
+	if err != nil {
+		return 0, "", changeProblem(err).About("n")
+	}
+	return epoch, FewerReplicas("keys of this bucket", min(l.NFor(bucket), len(l.Members)), *n, len(l.Members)), nil
+}
+
+func (a *API) bucketFailure(err error) *web.Problem {
+	var invalid *buckets.InvalidError
+	switch {
+	case errors.As(err, &invalid):
+		return web.BadParameter(invalid.Property, err.Error())
+	case errors.Is(err, buckets.ErrTooMany):
+		return web.NewProblem(http.StatusConflict, "too-many-buckets", err.Error())
+	case errors.Is(err, coordinator.ErrFull):
+		p := web.NewProblem(http.StatusInsufficientStorage, "disk-full", err.Error())
+		p.Outcome = coordinator.Indeterminate // n may have been changed
+		return p
+	}
+	a.deps.Log.Error("properties or users not stored", "err", err)
+	p := web.NewProblem(http.StatusInternalServerError, "internal", err.Error())
+	p.Outcome = coordinator.Indeterminate
+	return p
+}

@@ -1,0 +1,151 @@
+package admin
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/dunlindb/dunlin/api/web"
+	"github.com/dunlindb/dunlin/internal/buckets"
+)
+
+// maxN is the highest number of replicas that a key may have.
+const maxN = 15
+
+// parsePatch reads the JSON object of a PUT. null sets a property back to its default. If n is not named, it is nil.
+func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, n *int, p *web.Problem) {
+	l := a.deps.Epochs().Newest().Layout()
+	fields := map[string]json.RawMessage{}
+	if p := web.ParseObject("the body", body, func(name string, value json.RawMessage) *web.Problem {
+		if _, twice := fields[name]; twice {
+			return web.BadParameter(name, "property "+name+" is given twice")
+		}
+		fields[name] = value
+		return nil
+	}); p != nil {
+		if p.Parameter == "" {
+			p.Detail += `; send one such as {"ttl":"24h"}`
+		}
+		return c, nil, p
+	}
+	replicas := l.NFor(bucket)
+	if value, named := fields["n"]; named {
+		if n, p = numberOfReplicas(value, l.N); p != nil {
+			return c, nil, p
+		}
+		replicas = *n
+	}
+	for name, value := range fields {
+		var p *web.Problem
+		switch name {
+		case "r":
+			c.R, p = quorumProperty(name, value, replicas)
+		case "w":
+			c.W, p = quorumProperty(name, value, replicas)
+		case "conflict":
+			c.Conflict, p = textProperty(name, value)
+		case "ttl":
+			c.TTL, p = ttlProperty(value)
+		case "session":
+			c.Session = new(bool)
+			if err := json.Unmarshal(value, c.Session); err != nil { // null: the default, which is false
+				p = web.BadParameter(name, "session is true or false")
+			}
+		case "n":
+		case "bucket":
+			var s *string
+			if s, p = textProperty(name, value); p == nil && *s != bucket {
+				p = web.BadParameter(name, "the body names another bucket than the path")
+			}
+		default:
+			p = web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown property %q; there are r, w, conflict, ttl, session and n", web.Shorten(name)))
+		}
+		if p != nil {
+			return c, nil, p
+		}
+	}
+	if n != nil {
+		p = a.fitsN(bucket, c, *n)
+	}
+	return c, n, p
+}
+
+// fitsN refuses an n that is less than the bucket's r or w after the change.
+func (a *API) fitsN(bucket string, c buckets.Patch, n int) *web.Problem {
+	now := a.deps.Buckets.Get(bucket)
+	for _, x := range []struct {
+		name, now, node string
+		then            *string
+	}{{"r", now.R, a.deps.R, c.R}, {"w", now.W, a.deps.W, c.W}} {
+		s, whose := x.now, "the bucket's"
+		if x.then != nil {
+			s = *x.then
+		}
+		if s == "" {
+			s, whose = x.node, "this node's default"
+		}
+		if _, err := web.ParseQuorum(s, n); err != nil {
+			return web.BadParameter("n", fmt.Sprintf("n=%d is less than %s=%s, which is %s; set %s in the same request", n, x.name, s, whose, x.name))
+		}
+	}
+	return nil
+}
+
+func textProperty(name string, value json.RawMessage) (*string, *web.Problem) {
+	var s *string
+	if err := json.Unmarshal(value, &s); err != nil {
+		return nil, web.BadParameter(name, name+" is not a string")
+	}
+	if s == nil {
+		s = new(string)
+	}
+	return s, nil
+}
+
+// quorumProperty reads r or w, which may be a string or a JSON number.
+func quorumProperty(name string, value json.RawMessage, n int) (*string, *web.Problem) {
+	var s *string
+	var k int
+	if json.Unmarshal(value, &k) == nil && string(value) != "null" {
+		s = new(fmt.Sprint(k))
+	} else {
+		var p *web.Problem
+		if s, p = textProperty(name, value); p != nil {
+			return nil, web.BadParameter(name, name+" is neither a number nor one, quorum or all")
+		}
+	}
+	if *s == "" {
+		return s, nil
+	}
+	if _, err := web.ParseQuorum(*s, n); err != nil {
+		return nil, web.BadParameter(name, name+"="+err.Error())
+	}
+	return s, nil
+}
+
+func ttlProperty(value json.RawMessage) (*time.Duration, *web.Problem) {
+	s, p := textProperty("ttl", value)
+	if p != nil {
+		return nil, web.BadParameter("ttl", "ttl is not a string such as 30s or 24h")
+	}
+	if *s == "" || *s == "none" {
+		return new(time.Duration), nil
+	}
+	d, p := web.Query{{Name: "ttl", Value: *s}}.Duration("ttl", 0, buckets.MinTTL, buckets.MaxTTL)
+	return &d, p
+}
+
+// numberOfReplicas reads n. null stands for the cluster's n.
+func numberOfReplicas(value json.RawMessage, n int) (*int, *web.Problem) {
+	var k *int
+	if err := json.Unmarshal(value, &k); err != nil {
+		return nil, web.BadParameter("n", "n is not a number; write it without quotes, as in {\"n\":3}")
+	}
+	if k == nil {
+		return &n, nil
+	}
+	if *k < 1 || *k > maxN {
+		return nil, web.BadParameter("n", fmt.Sprintf("n=%d is out of range: use 1 to %d", *k, maxN))
+	}
+	return k, nil
+}
