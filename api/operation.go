@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -35,6 +34,11 @@ type operation struct {
 	idempotency *string
 }
 
+// operationFields are the names that a line may have.
+var operationFields = [...]string{
+	"bucket", "content_encoding", "content_type", "context", "encoding", "expires", "idempotency_key", "key", "key_encoding", "op", "value",
+}
+
 // parseOperation reads a line and checks what is the same for all operations.
 func parseOperation(line []byte) (o operation, p *web.Problem) {
 	// The JSON decoder replaces what is no text; a store must not.
@@ -45,23 +49,33 @@ func parseOperation(line []byte) (o operation, p *web.Problem) {
 		return o, web.BadRequest(`the line escapes half a character (a lone surrogate); use the encoding base64 for other than text`)
 	}
 	var key, keyEncoding, coding string
-	fields := map[string]any{ // null leaves a string empty, and a pointer nil
-		"op": &o.op, "bucket": &o.bucket, "key": &key, "key_encoding": &keyEncoding, "value": &o.value, "encoding": &o.encoding,
-		"content_type": &o.contentType, "content_encoding": &coding, "expires": &o.expires, "context": &o.context, "idempotency_key": &o.idempotency,
-	}
-	seen := map[string]bool{}
+	var seen [len(operationFields)]bool
 	p = web.ParseObject("the line", line, func(name string, value json.RawMessage) *web.Problem {
-		field, known := fields[name]
+		i := slices.Index(operationFields[:], name)
 		switch {
-		case !known:
+		case i < 0:
 			return web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown field %q of an operation; there are %s", web.Shorten(name),
-				strings.Join(slices.Sorted(maps.Keys(fields)), ", ")))
-		case seen[name]:
+				strings.Join(operationFields[:], ", ")))
+		case seen[i]:
 			return web.BadParameter(name, "field "+name+" is given twice")
 		}
-		seen[name] = true
-		if json.Unmarshal(value, field) != nil {
+		seen[i] = true
+		if string(value) == "null" {
+			return nil
+		}
+		s, ok := web.ParseString(value)
+		if !ok {
 			return web.BadParameter(name, name+` is not a string; write it in quotes, and JSON as text: "{\"a\":1}"`)
+		}
+		switch name {
+		case "key":
+			key = s
+		case "key_encoding":
+			keyEncoding = s
+		case "content_encoding":
+			coding = s
+		default:
+			o.set(name, s)
 		}
 		return nil
 	})
@@ -76,6 +90,28 @@ func parseOperation(line []byte) (o operation, p *web.Problem) {
 		return o, p.About("content_encoding")
 	}
 	return o, o.check(key, keyEncoding)
+}
+
+// set stores a field that needs no decoding.
+func (o *operation) set(name, s string) {
+	switch name {
+	case "op":
+		o.op = s
+	case "bucket":
+		o.bucket = s
+	case "value":
+		o.value = new(s)
+	case "encoding":
+		o.encoding = s
+	case "content_type":
+		o.contentType = s
+	case "expires":
+		o.expires = new(s)
+	case "context":
+		o.context = s
+	case "idempotency_key":
+		o.idempotency = new(s)
+	}
 }
 
 // needs returns the right to the bucket that the operation needs.

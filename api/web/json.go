@@ -3,7 +3,6 @@ package web
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -53,38 +52,4 @@ func CheckJSONType(r *http.Request) *Problem {
 		return nil
 	}
 	return NewProblem(http.StatusUnsupportedMediaType, "media-type", fmt.Sprintf("%q is not read here; send JSON", Shorten(media)))
-}
-
-// ParseObject calls field for each member of body, which must be one JSON object. Errors call the body what.
-func ParseObject(what string, body []byte, field func(name string, value json.RawMessage) *Problem) *Problem {
-	bad := func(err error) *Problem { return BadRequest(what + " is no JSON object: " + err.Error()) }
-	body = bytes.TrimPrefix(body, []byte("\ufeff")) // some editors begin files with a byte-order mark
-	dec := json.NewDecoder(bytes.NewReader(body))
-	open, err := dec.Token()
-	if err != nil {
-		return bad(err)
-	}
-	if open != json.Delim('{') {
-		return bad(errors.New("it does not begin with a brace"))
-	}
-	for dec.More() {
-		name, err := dec.Token()
-		if err != nil {
-			return bad(err)
-		}
-		var value json.RawMessage
-		if err := dec.Decode(&value); err != nil {
-			return bad(err)
-		}
-		if p := field(name.(string), value); p != nil { // the decoder lets only a string be a name
-			return p
-		}
-	}
-	if _, err := dec.Token(); err != nil {
-		return bad(err)
-	}
-	if len(bytes.TrimSpace(body[dec.InputOffset():])) > 0 {
-		return bad(errors.New("more follows it"))
-	}
-	return nil
 }
