@@ -2,7 +2,6 @@ package api
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,11 +13,6 @@ import (
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
-)
-
-const (
-	// batchWorkers is how many operations of one batch are worked on at once.
-	batchWorkers = 16
 )
 
 // lineLimit bounds a line of a batch. The line has room for a value with every other byte escaped, or in base64, and for the
@@ -58,17 +52,17 @@ func (a *api) batch(w http.ResponseWriter, r *http.Request, q web.Query) *web.Pr
 	body := &timedBody{body: out.watch(r.Body), rc: rc, most: a.opt.BodyTimeout}
 	defer body.leave()
 	in := &lines{body: bufio.NewReaderSize(body, 64<<10), limit: a.lineLimit(), next: body.next}
-	results := make(chan chan resultJSON, batchWorkers)
+	under := newPipeline()
 	var answering sync.WaitGroup
-	answering.Go(func() { collectResults(results, out) })
+	answering.Go(func() { under.collect(out) })
 	answering.Go(func() {
 		if err := out.sendTo(w); err != nil {
 			in.stopped.Store(true) // nobody reads the rest: begin nothing more
 			cancel()
 		}
 	})
-	a.runBatch(r.WithContext(ctx), batchInput{in, out}, q, results)
-	close(results)
+	a.runBatch(r.WithContext(ctx), batchInput{in, out}, q, under)
+	under.close()
 	answering.Wait()
 	return nil
 }
@@ -117,89 +111,6 @@ func (a *api) checkBatch(q web.Query, n replicas) *web.Problem {
 	return p
 }
 
-// runBatch reads lines and starts their operations. Each operation sends its result to a channel of its own. Operations on one
-// key are done in their order. The batch has one slot among the admitted requests. A further operation at once
-// takes another slot if one is free; else the batch does that operation before it reads on.
-func (a *api) runBatch(r *http.Request, in batchInput, q web.Query, results chan<- chan resultJSON) {
-	slots := make(chan struct{}, batchWorkers)
-	var order keyOrder
-	for {
-		line, err := in.read()
-		if errors.Is(err, io.EOF) {
-			return
-		}
-		var large *lineTooLong
-		var o operation
-		var p *web.Problem
-		switch {
-		case errors.As(err, &large):
-			p = web.NewProblem(http.StatusRequestEntityTooLarge, "too-large", err.Error())
-		case err != nil:
-			p = a.lineFailure(err)
-		case len(bytes.TrimSpace(line)) == 0:
-			continue
-		default:
-			o, p = parseOperation(line)
-		}
-		turn := make(chan resultJSON, 1)
-		if p != nil {
-			turn <- a.counted("none", refused(p))
-			results <- turn
-			continue
-		}
-		before, finish := order.enter(o)
-		if !a.admission.TryEnter() {
-			<-before
-			turn <- a.operate(r, o, q)
-			finish()
-			results <- turn
-			continue
-		}
-		slots <- struct{}{}
-		go func() {
-			<-before
-			res := a.operate(r, o, q)
-			finish()
-			a.admission.Leave()
-			<-slots
-			turn <- res // last: when all results are out, the batch has ended and must hold no slot
-		}()
-		results <- turn
-	}
-}
-
-// keyOrder makes the operations of one key wait for each other. The zero value is ready.
-type keyOrder struct {
-	mu   sync.Mutex
-	last map[[2]string]chan struct{} // of each key under way: closed when its newest operation is done
-}
-
-// enter puts o behind the earlier operations of its key. The operation may begin when before is closed, and calls finish when it
-// is done.
-func (k *keyOrder) enter(o operation) (before <-chan struct{}, finish func()) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	key := [2]string{o.bucket, o.key}
-	done := make(chan struct{})
-	if k.last == nil {
-		k.last = map[[2]string]chan struct{}{}
-	}
-	prev := k.last[key]
-	if prev == nil {
-		prev = make(chan struct{})
-		close(prev)
-	}
-	k.last[key] = done
-	return prev, func() {
-		close(done)
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		if k.last[key] == done {
-			delete(k.last, key)
-		}
-	}
-}
-
 func (a *api) lineFailure(err error) *web.Problem {
 	switch {
 	case errors.Is(err, errUnread):
@@ -210,19 +121,6 @@ func (a *api) lineFailure(err error) *web.Problem {
 			"send the remaining lines again, in smaller batches if a proxy is in between", a.opt.BodyTimeout))
 	}
 	return web.BadRequest("the batch ends here: " + err.Error())
-}
-
-// collectResults writes the results into the spool in their order, and closes it. If the client has gone, the spool refuses them
-// and sendTo reports that.
-func collectResults(results <-chan chan resultJSON, to *spool) {
-	defer to.close()
-	out := bufio.NewWriterSize(to, spoolChunk)
-	for turn := range results {
-		_, _ = out.Write(web.JSONLine(<-turn))
-		if len(results) == 0 { // results that follow each other closely are sent together
-			_ = out.Flush()
-		}
-	}
 }
 
 func failed(p *web.Problem) resultJSON { return resultJSON{Status: p.Status, Problem: p} }

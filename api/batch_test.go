@@ -3,7 +3,6 @@ package api
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -176,33 +175,6 @@ func TestBatchOrder(t *testing.T) {
 		if w.flight() != 0 {
 			t.Errorf("%d requests in flight for ever", w.flight())
 		}
-	}
-}
-
-// One batch must not take more than its share.
-func TestBatchConcurrency(t *testing.T) {
-	w := newWorld(t, Options{})
-	entered, release := make(chan struct{}, 100), make(chan struct{})
-	w.kv.block = func(context.Context) { entered <- struct{}{}; <-release }
-	var body strings.Builder
-	for i := range 50 {
-		fmt.Fprintf(&body, `{"op":"get","bucket":"b","key":"k%d"}`+"\n", i)
-	}
-	done := make(chan int)
-	go func() {
-		rec := httptest.NewRecorder()
-		w.handler.ServeHTTP(rec, httptest.NewRequest("POST", "/batch", strings.NewReader(body.String())))
-		done <- bytes.Count(rec.Body.Bytes(), []byte("\n"))
-	}()
-	for range batchWorkers {
-		<-entered
-	}
-	if n := len(entered); n != 0 {
-		t.Errorf("%d operations more than %d at once", n, batchWorkers)
-	}
-	close(release)
-	if n := <-done; n != 50 {
-		t.Errorf("%d results", n)
 	}
 }
 

@@ -71,7 +71,7 @@ type entries struct {
 }
 
 // mostSpare bounds what is kept of a large batch.
-const mostSpare = 128
+const mostSpare = 512
 
 func (t *entries) of(key []byte, hash uint64) *entry {
 	e := t.byHash[hash]
