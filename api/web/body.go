@@ -7,11 +7,11 @@ import (
 	"net/http"
 	"os"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/wire"
 )
 
 const (
-	// eagerBody is the largest declared length for which memory is allocated before the bytes arrive.
-	eagerBody = 64 << 10
 	// Many clients read the answer only after they have sent everything, and miss a 413 if the connection is closed earlier. So the
 	// node reads on, up to maxDropped bytes and for dropTime.
 	maxDropped = 16 << 20
@@ -29,9 +29,8 @@ func (t Timeouts) ReadBody(w http.ResponseWriter, r *http.Request, limit int) ([
 	}
 	var b []byte
 	var err error
-	if n := r.ContentLength; n > 0 && n <= eagerBody {
-		b = make([]byte, n)
-		_, err = io.ReadFull(r.Body, b)
+	if n := r.ContentLength; n > 0 {
+		b, err = wire.ReadDeclared(r.Body, int(n))
 	} else {
 		b, err = io.ReadAll(io.LimitReader(r.Body, int64(limit)+1))
 	}

@@ -21,8 +21,6 @@ const (
 	headerBytes = 4
 	// frameOverhead is more than a frame needs beside its payload and its text.
 	frameOverhead = 128
-	// arrivalStep is what is allocated ahead of the bytes that have arrived.
-	arrivalStep = 64 << 10
 
 	maxEndpoint = 64
 	maxText     = 4 << 10
@@ -107,8 +105,7 @@ func decodeFrame(b []byte) (frame, error) {
 	return f, d.Done()
 }
 
-// readFrame reads a length and as many bytes. A length above limit is refused before anything is allocated;
-// below it, at most what has already arrived and arrivalStep more is allocated ahead.
+// readFrame reads a length and as many bytes. A length above limit is refused before anything is allocated.
 func readFrame(r io.Reader, limit int) ([]byte, error) {
 	var header [headerBytes]byte
 	if _, err := io.ReadFull(r, header[:]); err != nil {
@@ -118,20 +115,5 @@ func readFrame(r io.Reader, limit int) ([]byte, error) {
 	if claimed == 0 || int64(claimed) > int64(limit) {
 		return nil, fmt.Errorf("%w: frame of %d bytes, want 1 to %d", wire.ErrMalformed, claimed, limit)
 	}
-	n := int(claimed)
-	b := make([]byte, min(n, arrivalStep))
-	for have := 0; ; {
-		if _, err := io.ReadFull(r, b[have:]); err != nil {
-			if err == io.EOF {
-				err = io.ErrUnexpectedEOF
-			}
-			return nil, err
-		}
-		if have = len(b); have == n {
-			return b, nil
-		}
-		grown := make([]byte, have+min(n-have, max(have, arrivalStep)))
-		copy(grown, b)
-		b = grown
-	}
+	return wire.ReadDeclared(r, int(claimed))
 }

@@ -27,6 +27,9 @@ func encoded(f func(*wire.Encoder)) []byte {
 	return e.Copy()
 }
 
+// arrivalStep is what wire.ReadDeclared allocates before any byte has arrived.
+const arrivalStep = 64 << 10
+
 func TestLengthBombCostsNothing(t *testing.T) {
 	bomb := append(binary.BigEndian.AppendUint32(nil, 1<<30), 1, 2, 3)
 	for _, limit := range []int{1 << 20, 1 << 30} {
@@ -47,7 +50,7 @@ func TestLengthBombCostsNothing(t *testing.T) {
 }
 
 func TestReadFrameGrowsWithWhatArrives(t *testing.T) {
-	for _, n := range []int{1, arrivalStep - 1, arrivalStep, arrivalStep + 1, 10*arrivalStep + 17} {
+	for _, n := range []int{1, arrivalStep - 1, arrivalStep, arrivalStep + 1, 10*arrivalStep + 17, 20 * arrivalStep} {
 		body := bytes.Repeat([]byte("abcdefg"), n/7+1)[:n]
 		raw := appendFrame(nil, body)
 		got, err := readFrame(&trickle{raw}, n)
