@@ -71,6 +71,8 @@ const (
 	// zeroAhead is how many bytes are written as zeros at once, ahead of the end, when each commit is synced: to sync a
 	// block that the file did not have before takes a write of the inode, or of the file system's journal, too.
 	zeroAhead = 256 << 10
+	// zeroBelow is the size from which a frame gets no zeros behind it: writing such frames twice costs more than it saves.
+	zeroBelow = 64 << 10
 	// tellEvery is after how many bytes the index is told how far the journal is. As much is told again after a crash.
 	tellEvery = 256 << 10
 )
@@ -297,7 +299,7 @@ func (j *journal) append(frame []byte, end int64) error {
 		j.at.unsynced.Store(true)
 		return nil
 	}
-	if end > j.zeroed {
+	if end > j.zeroed && len(frame) < zeroBelow {
 		j.zeroed = (end + zeroAhead) &^ 4095
 		_, _ = j.at.file.WriteAt(zeros[:j.zeroed-end], end) // where it fails, the next commit takes its blocks itself
 	}

@@ -15,8 +15,8 @@ const (
 	batchOps   = 1000
 	batchBytes = 2 << 20
 	batchIndex = 512 << 10
-	// bufferKept is the most memory that is kept for the next batch.
-	bufferKept = 1 << 20
+	// bufferKept is the most memory that is kept for the next batch: a full batch that ends with a value of 1 MiB, and room to grow.
+	bufferKept = 4 << 20
 
 	// With Fsync, a batch waits for more writes, so that each pays less of the flush: it lets others run first, maxYields times;
 	// and after a batch of at least crowd writes, for gather at most, until as many have come. Without, a commit costs less than
