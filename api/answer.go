@@ -82,7 +82,9 @@ func (s shown) headers(h http.Header) {
 
 // validators sets what a client can make a request conditional on.
 func (s shown) validators(h http.Header, f form) {
-	h.Set("ETag", `"`+s.Version+string(f)+`"`)
+	if s.Version != "" {
+		h.Set("ETag", `"`+s.Version+string(f)+`"`)
+	}
 	h.Set("Last-Modified", s.LastModified().Time().Format(http.TimeFormat))
 }
 

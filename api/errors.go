@@ -59,6 +59,9 @@ func (a *api) writeFailure(err error) *web.Problem {
 		p.Acks, p.Siblings = acks(failed.Acks, failed.N), failed.Siblings
 		return p.NothingStored()
 	}
+	if p := changeRefusal(err); p != nil {
+		return p.NothingStored()
+	}
 	if errors.Is(err, kv.ErrSessionUnsure) {
 		return web.NewProblem(http.StatusServiceUnavailable, "quorum-unavailable", err.Error()).NothingStored()
 	}

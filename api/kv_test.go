@@ -187,7 +187,7 @@ func TestPost(t *testing.T) {
 		t.Errorf("returnbody: %q", got.Body)
 	}
 	w.want(400, "POST", "/kv/b", "v", headerContext, "x")
-	w.want(405, "POST", "/kv/b/k", "v")
+	w.want(400, "POST", "/kv/b/k", "v")
 }
 
 func TestReturnBody(t *testing.T) {

@@ -176,7 +176,9 @@ func (s shown) json() resultJSON {
 	switch len(s.Live) {
 	case 0:
 	case 1:
-		r.ETag, r.valueJSON = `"`+s.Version+`"`, valueOf(&s.Live[0])
+		if r.valueJSON = valueOf(&s.Live[0]); s.Version != "" {
+			r.ETag = `"` + s.Version + `"`
+		}
 	default:
 		r.ETag, r.Modified = `"`+s.Version+`"`, modified(s.LastModified())
 		r.Siblings = s.siblingsJSON()

@@ -91,7 +91,7 @@ type methodMetrics struct {
 
 func (m *metrics) route(path string) routeMetrics {
 	out := make(routeMetrics)
-	for _, method := range []string{http.MethodGet, http.MethodHead, http.MethodPut, http.MethodPost, http.MethodDelete, otherMethod} {
+	for _, method := range []string{http.MethodGet, http.MethodHead, http.MethodPut, http.MethodPost, http.MethodPatch, http.MethodDelete, otherMethod} {
 		out[method] = &methodMetrics{all: m, route: path, method: method}
 	}
 	return out

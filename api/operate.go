@@ -115,6 +115,10 @@ func (a *api) writeOfOperation(o operation, t target, q web.Query) (wr write, p 
 			return wr, p
 		}
 	}
+	if o.op == "change" {
+		p = wr.takeChange(o)
+		return wr, p
+	}
 	if o.value == nil {
 		return wr, web.BadParameter("value", "a put has a value, which may be empty")
 	}
@@ -126,6 +130,6 @@ func (a *api) writeOfOperation(o operation, t target, q web.Query) (wr write, p 
 		return wr, web.NewProblem(http.StatusRequestEntityTooLarge, "too-large", fmt.Sprintf("a value may have up to %d bytes", a.opt.MaxValue))
 	}
 	wr.Value = value
-	wr.ContentType, p = contentType(o.contentType, o.coding, value)
+	p = wr.takeContentType(o.contentType, o.coding)
 	return wr, p
 }

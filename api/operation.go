@@ -32,11 +32,16 @@ type operation struct {
 	expires     *string
 	context     string
 	idempotency *string
+
+	add, remove, patch json.RawMessage // of a change; nil: not given
 }
+
+func (o operation) hasChange() bool { return o.add != nil || o.remove != nil || o.patch != nil }
 
 // operationFields are the names that a line may have.
 var operationFields = [...]string{
-	"bucket", "content_encoding", "content_type", "context", "encoding", "expires", "idempotency_key", "key", "key_encoding", "op", "value",
+	"add", "bucket", "content_encoding", "content_type", "context", "encoding", "expires", "idempotency_key", "key", "key_encoding",
+	"op", "patch", "remove", "value",
 }
 
 // parseOperation reads a line and checks what is the same for all operations.
@@ -60,7 +65,7 @@ func parseOperation(line []byte) (o operation, p *web.Problem) {
 			return web.BadParameter(name, "field "+name+" is given twice")
 		}
 		seen[i] = true
-		if string(value) == "null" {
+		if string(value) == "null" || o.setJSON(name, value) {
 			return nil
 		}
 		s, ok := web.ParseString(value)
@@ -90,6 +95,21 @@ func parseOperation(line []byte) (o operation, p *web.Problem) {
 		return o, p.About("content_encoding")
 	}
 	return o, o.check(key, keyEncoding)
+}
+
+// setJSON stores a field that may be any JSON, and reports whether name is such a field.
+func (o *operation) setJSON(name string, value json.RawMessage) bool {
+	switch name {
+	case "add":
+		o.add = value
+	case "remove":
+		o.remove = value
+	case "patch":
+		o.patch = value
+	default:
+		return false
+	}
+	return true
 }
 
 // set stores a field that needs no decoding.
@@ -125,8 +145,12 @@ func (o operation) needs() access.Right {
 func (o *operation) check(key, keyEncoding string) *web.Problem {
 	switch o.op {
 	case "put", "get", "delete":
+		if o.hasChange() {
+			return web.BadParameter("op", "a "+o.op+` has no add, remove or patch; use "op":"change"`)
+		}
+	case "change":
 	default:
-		return web.BadParameter("op", fmt.Sprintf("op=%q; use put, get or delete", web.Shorten(o.op)))
+		return web.BadParameter("op", fmt.Sprintf("op=%q; use put, get, change or delete", web.Shorten(o.op)))
 	}
 	if p := web.CheckBucket(o.bucket); p != nil {
 		return p

@@ -20,6 +20,7 @@ var (
 	deleteParams = []string{"w", "dw", "pw", "r", "sloppy", "timeout", "trace", "session"}
 	createParams = append(slices.Clone(deleteParams), "ttl", "returnbody")
 	putParams    = append(slices.Clone(createParams), "replace")
+	postParams   = append(slices.Clone(putParams), "add")
 	listParams   = append(slices.Clone(readParams), "prefix", "after", "limit", "values")
 	batchParams  = append(without(putParams, "session"), "pr")
 )

@@ -83,10 +83,10 @@ func TestKeysOverTheWire(t *testing.T) {
 func TestMethods(t *testing.T) {
 	w := newWorld(t, Options{})
 	for target, allow := range map[string]string{
-		"/kv/b/k": "DELETE, GET, HEAD, PUT", "/kv/b": "GET, HEAD, POST", "/batch": "POST", "/buckets": "GET, HEAD",
+		"/kv/b/k": "DELETE, GET, HEAD, PATCH, POST, PUT", "/kv/b": "GET, HEAD, POST", "/batch": "POST", "/buckets": "GET, HEAD",
 		"/buckets/b": "GET, HEAD, PUT", "/livez": "GET, HEAD", "/metrics": "GET, HEAD", "/cluster/ring/b/k": "GET, HEAD",
 	} {
-		for _, method := range []string{"PATCH", "OPTIONS", "TRACE", "FROB"} {
+		for _, method := range []string{"OPTIONS", "TRACE", "FROB"} {
 			res := w.want(405, method, target, "")
 			if got := res.Header().Get("Allow"); got != allow {
 				t.Errorf("%s %s: Allow %q, want %q", method, target, got, allow)

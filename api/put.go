@@ -11,6 +11,7 @@ import (
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -34,6 +35,11 @@ func (a *api) put(w http.ResponseWriter, r *http.Request, q web.Query) *web.Prob
 	if p := a.takeValue(w, r, &wr); p != nil {
 		return p
 	}
+	return a.store(w, r, wr)
+}
+
+// store does a write of a value or a change, and answers.
+func (a *api) store(w http.ResponseWriter, r *http.Request, wr write) *web.Problem {
 	return a.finish(w, r, wr, func(res shown) {
 		if wr.ReturnBody && res.Found() {
 			res.write(w, r, http.StatusOK)
@@ -154,13 +160,30 @@ func (a *api) takeValue(w http.ResponseWriter, r *http.Request, wr *write) (p *w
 	if p != nil {
 		return p
 	}
-	if wr.Value, p = a.timeouts.ReadBody(w, r, a.opt.MaxValue); p != nil {
+	if wr.Value, p = a.readValue(w, r, wr.Bucket); p != nil {
 		return p
 	}
-	if p = a.judge(r, access.Write, wr.Bucket); p != nil {
-		return p
+	return wr.takeContentType(given, coding)
+}
+
+// readValue reads the body of a write, and refuses it if the right to the bucket was revoked meanwhile.
+func (a *api) readValue(w http.ResponseWriter, r *http.Request, bucket string) ([]byte, *web.Problem) {
+	body, p := a.timeouts.ReadBody(w, r, a.opt.MaxValue)
+	if p != nil {
+		return nil, p
 	}
-	wr.ContentType, p = contentType(given, coding, wr.Value)
+	return body, a.judge(r, access.Write, bucket)
+}
+
+// takeContentType sets the content type to store with the write's value.
+func (wr *write) takeContentType(given, coding string) (p *web.Problem) {
+	if coding != "" && wr.Props.Type != "" {
+		return badCoding("a bucket with a type reads its values as JSON; send the value unpacked, without a Content-Encoding")
+	}
+	if wr.ContentType, p = contentType(given, coding, wr.Value); crdt.TypeOf(wr.ContentType) != "" {
+		return web.NewProblem(http.StatusUnsupportedMediaType, "media-type", wr.ContentType+" is reserved for how nodes store buckets with a type; "+
+			"send another Content-Type").About("Content-Type")
+	}
 	return p
 }
 

@@ -34,6 +34,8 @@ var admitted = map[string]string{
 	"GET /kv/{bucket}/{key}":    readers,
 	"PUT /kv/{bucket}/{key}":    writers,
 	"DELETE /kv/{bucket}/{key}": writers,
+	"POST /kv/{bucket}/{key}":   writers,
+	"PATCH /kv/{bucket}/{key}":  writers,
 	"GET /kv/{bucket}":          readers,
 	"POST /kv/{bucket}":         writers,
 	"POST /batch":               everyUser, // each line is judged: TestEachLineOfABatchIsJudged

@@ -92,10 +92,11 @@ func TestRoutesRefuseUnknownParameters(t *testing.T) {
 // Each property can be set, is shown, and stands in docs/http.md.
 func TestEveryPropertyIsServed(t *testing.T) {
 	w := newWorld(t, Options{})
-	answer := w.want(200, "PUT", "/buckets/b", `{"r":1,"w":1,"conflict":"lww","ttl":"24h","session":true}`).Body.Bytes()
+	w.want(200, "PUT", "/buckets/lww", `{"conflict":"lww"}`) // it excludes a type
+	answer := w.want(200, "PUT", "/buckets/b", `{"r":1,"w":1,"type":"set","ttl":"24h","session":true}`).Body.Bytes()
 	properties := reflect.ValueOf(w.Buckets.Get("b"))
 	for i := range properties.NumField() {
-		if properties.Field(i).IsZero() {
+		if properties.Field(i).IsZero() && reflect.ValueOf(w.Buckets.Get("lww")).Field(i).IsZero() {
 			t.Errorf("set %s by the PUT above", properties.Type().Field(i).Name)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 
 // Op is one operation of a batch.
 type Op struct {
-	Op          string // "put", "get" or "delete"
+	Op          string // "put", "get" or "delete"; AddOp, ChangeSetOp and PatchOp make a "change"
 	Bucket, Key string
 	Value       []byte // of a put
 	ContentType string // of a put
@@ -26,9 +26,11 @@ type Op struct {
 	ContentEncoding string    // of a put, as Write.ContentEncoding
 	Expires         time.Time // of a put; zero: Write.TTL or the bucket's ttl applies
 
-	// IdempotencyKey names a put or delete, as Write.IdempotencyKey does.
+	// IdempotencyKey names a put, change or delete, as Write.IdempotencyKey does.
 	// Empty: the client makes one.
 	IdempotencyKey string
+
+	change *opChange
 }
 
 // Result is the answer to one operation of a batch.
@@ -60,6 +62,10 @@ type opJSON struct {
 	Expires     string  `json:"expires,omitempty"`
 	Context     string  `json:"context,omitempty"`
 	Idempotency string  `json:"idempotency_key,omitempty"`
+
+	Add    any      `json:"add,omitempty"`
+	Remove []string `json:"remove,omitempty"`
+	Patch  any      `json:"patch,omitempty"`
 }
 
 // Batch are the parameters that apply to each operation of a batch. They have no
@@ -162,6 +168,11 @@ func encodeOps(ops []Op) (body []byte, reads, writes bool, err error) {
 		if op.Op == "put" {
 			text, encoding := textOf(op.Value)
 			line.Value, line.Encoding = &text, encoding
+		}
+		if op.change != nil {
+			if err := op.change.fill(&line); err != nil {
+				return nil, false, false, fmt.Errorf("client: operation %d: %w", i, err)
+			}
 		}
 		if err := enc.Encode(line); err != nil {
 			return nil, false, false, fmt.Errorf("client: operation %d: %w", i, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"path"
@@ -112,10 +113,21 @@ func (b *Bucket) Delete(ctx context.Context, key string, opt Write) (*Written, e
 }
 
 func (b *Bucket) write(ctx context.Context, r *request, opt Write) (*Written, error) {
-	if err := opt.check(); err != nil {
-		return nil, err
+	w, a, err := b.send(ctx, r, opt)
+	if err == nil && r.method == http.MethodPost {
+		w.Key, err = b.created(a)
 	}
-	r.query, r.header, r.repeat = opt.query(), opt.header(), true
+	return w, err
+}
+
+// send adds the parameters of a write to r, and sends it.
+func (b *Bucket) send(ctx context.Context, r *request, opt Write) (*Written, *answer, error) {
+	if err := opt.check(); err != nil {
+		return nil, nil, err
+	}
+	query := opt.query()
+	maps.Copy(query, r.query)
+	r.query, r.header, r.repeat = query, opt.header(), true
 	if r.method != http.MethodDelete {
 		put(r.header, "Content-Type", opt.ContentType)
 		put(r.header, "Content-Encoding", opt.ContentEncoding)
@@ -128,20 +140,17 @@ func (b *Bucket) write(ctx context.Context, r *request, opt Write) (*Written, er
 	}
 	a, err := b.c.do(ctx, r)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	bare := a.bare()
 	w := &Written{Context: bare.Context, Node: bare.Node, Acks: bare.Acks, Trace: bare.Trace}
 	w.Siblings, _ = strconv.Atoi(a.header.Get("Dunlin-Siblings"))
 	if opt.ReturnBody && a.status != http.StatusNoContent {
 		if w.Object, err = a.object(); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
-	if r.method == http.MethodPost {
-		w.Key, err = b.created(a)
-	}
-	return w, err
+	return w, a, nil
 }
 
 // created reads the fresh key from the Location of the answer.

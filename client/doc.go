@@ -12,6 +12,9 @@
 //
 // Bucket.Update does both, and merges the values of concurrent writes.
 //
+// In a bucket with a type, the nodes merge: see Bucket.Add for counters, Bucket.ChangeSet
+// for sets, and Bucket.Patch for JSON documents.
+//
 // Any node answers any request. The client spreads requests over its endpoints
 // and repeats those that failed for a passing reason (503, 504, a broken
 // connection) at the next one until the context ends or the tries are used up.

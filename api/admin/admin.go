@@ -21,7 +21,9 @@ import (
 type Buckets interface {
 	// Get returns a bucket's properties; it is called for every request.
 	Get(bucket string) buckets.Properties
-	// Set changes them and returns the live members that have not confirmed.
+	// Check returns the error with which Set would refuse an invalid patch, and changes nothing.
+	Check(bucket string, patch buckets.Patch) error
+	// Set changes the properties and returns the live members that have not confirmed.
 	Set(ctx context.Context, bucket string, patch buckets.Patch) (missing []ring.NodeID, err error)
 	// Names returns the buckets that have properties, sorted.
 	Names() []string

@@ -25,6 +25,7 @@ type propertiesJSON struct {
 	Conflict string  `json:"conflict"`
 	TTL      *string `json:"ttl"` // null: values do not expire
 	Session  bool    `json:"session,omitempty"`
+	Type     string  `json:"type,omitempty"`
 	// Missing, in a 202, names the live members that have not confirmed the change yet.
 	Missing []string `json:"missing,omitempty"`
 	// Epoch, in a 202, is the epoch of the layout that changes n. Progress is the path to watch.
@@ -39,7 +40,7 @@ func (a *API) properties(bucket string) propertiesJSON {
 	e := a.deps.Epochs()
 	j := propertiesJSON{
 		Bucket: bucket, N: e.Newest().Layout().NFor(bucket), R: cmp.Or(p.R, a.deps.R), W: cmp.Or(p.W, a.deps.W),
-		Conflict: p.Conflict(), Session: p.Session,
+		Conflict: p.Conflict(), Session: p.Session, Type: string(p.Type),
 	}
 	if now := e.Reading().Layout().NFor(bucket); now != j.N {
 		j.ReadN = now
@@ -136,6 +137,9 @@ func (a *API) PutBucket(w http.ResponseWriter, r *http.Request, q web.Query) *we
 	patch, n, p := a.parsePatch(body, bucket)
 	if p != nil {
 		return p
+	}
+	if err := a.deps.Buckets.Check(bucket, patch); err != nil { // before n is changed
+		return a.bucketFailure(err)
 	}
 	ctx, cancel := a.deps.Timeouts.Working(r.Context(), timeout)
 	defer cancel()

@@ -44,6 +44,8 @@ func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, n *int, p
 			c.W, p = quorumProperty(name, value, replicas)
 		case "conflict":
 			c.Conflict, p = textProperty(name, value)
+		case "type":
+			c.Type, p = textProperty(name, value)
 		case "ttl":
 			c.TTL, p = ttlProperty(value)
 		case "session":
@@ -58,7 +60,7 @@ func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, n *int, p
 				p = web.BadParameter(name, "the body names another bucket than the path")
 			}
 		default:
-			p = web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown property %q; there are r, w, conflict, ttl, session and n", web.Shorten(name)))
+			p = web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown property %q; there are r, w, conflict, type, ttl, session and n", web.Shorten(name)))
 		}
 		if p != nil {
 			return c, nil, p

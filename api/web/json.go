@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -40,13 +41,18 @@ func Send(w http.ResponseWriter, status int, body []byte) {
 	_, _ = w.Write(body) // a client that has gone away needs no answer
 }
 
-// CheckJSONType refuses a body that is certainly no JSON. The Content-Type that curl -d sends by itself counts as none.
-func CheckJSONType(r *http.Request) *Problem {
+// CheckJSONType refuses a body that is certainly no JSON. The Content-Type that curl -d sends by itself counts as none. also are further
+// media types that the request may have.
+func CheckJSONType(r *http.Request, also ...string) *Problem {
 	if e := r.Header.Get("Content-Encoding"); e != "" && !strings.EqualFold(e, "identity") {
 		return NewProblem(http.StatusUnsupportedMediaType, "media-type", "a body with a Content-Encoding is not read here; send it unpacked")
 	}
 	media, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
-	switch strings.ToLower(strings.TrimSpace(media)) {
+	media = strings.ToLower(strings.TrimSpace(media))
+	if slices.Contains(also, media) {
+		return nil
+	}
+	switch media {
 	case "", "application/json", NDJSON, "application/ndjson", "application/jsonl", "application/x-www-form-urlencoded",
 		"text/plain", "application/octet-stream":
 		return nil

@@ -21,6 +21,10 @@ type kvCmd struct {
 	Put kvPut `cmd:"" help:"Store a value under a key, replacing what is there."`
 	Rm  kvRm  `cmd:"" help:"Delete a key."`
 	Ls  kvLs  `cmd:"" help:"List the keys of a bucket, or the buckets."`
+
+	Add       kvAdd       `cmd:"" help:"Add to a counter."`
+	ChangeSet kvChangeSet `cmd:"" help:"Add and remove elements of a set."`
+	Patch     kvPatch     `cmd:"" help:"Change fields of a JSON document."`
 }
 
 // exitSiblings is the exit code of a read that found several values, so that a

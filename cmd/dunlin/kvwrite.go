@@ -17,20 +17,39 @@ import (
 // has its own, smaller limit.
 const maxValueRead = 64 << 20
 
+// acking are the flags that say which replicas a write waits for.
+type acking struct {
+	W  string `name:"w" placeholder:"1..N|one|quorum|all" help:"Replicas to wait for."`
+	DW string `name:"dw" placeholder:"0..W" help:"Of those, how many must have it on disk."`
+	PW string `name:"pw" placeholder:"0..N" help:"Of those, how many must be primaries."`
+}
+
+func (o acking) options(t target) client.Write {
+	return client.Write{W: o.W, DW: o.DW, PW: o.PW, Strict: t.Strict, Timeout: t.Timeout, Trace: t.Trace}
+}
+
 // writing are the flags that put and rm share.
 type writing struct {
-	W       string `name:"w" placeholder:"1..N|one|quorum|all" help:"Replicas to wait for."`
-	DW      string `name:"dw" placeholder:"0..W" help:"Of those, how many must have it on disk."`
-	PW      string `name:"pw" placeholder:"0..N" help:"Of those, how many must be primaries."`
+	acking  `embed:""`
 	Context string `placeholder:"TOKEN" help:"Replace exactly what was read with this context."`
 	ID      string `name:"idempotency-key" placeholder:"TEXT" help:"Name of this write: sent again within an hour, and before 64 later writes of the key, it has no second effect."`
 }
 
 func (o writing) options(t target) client.Write {
-	return client.Write{
-		Context: o.Context, W: o.W, DW: o.DW, PW: o.PW, IdempotencyKey: o.ID,
-		Strict: t.Strict, Timeout: t.Timeout, Trace: t.Trace,
+	opt := o.acking.options(t)
+	opt.Context, opt.IdempotencyKey = o.Context, o.ID
+	return opt
+}
+
+// lifetime checks the flag --ttl. It returns 0 if the flag was not given.
+func lifetime(ttl *time.Duration) (time.Duration, error) {
+	if ttl == nil {
+		return 0, nil
 	}
+	if *ttl <= 0 {
+		return 0, fmt.Errorf("--ttl: %s is over already; without --ttl a value lives as long as the bucket says", *ttl)
+	}
+	return *ttl, nil
 }
 
 type kvPut struct {
@@ -53,7 +72,7 @@ several concurrent values, too. A value that another client writes meanwhile is 
 
 // Run reads the key unless told not to, and writes it.
 func (c *kvPut) Run(ctx context.Context, s *streams) error {
-	value, err := c.value(s.in)
+	value, err := givenValue(c.Value, c.File, s.in)
 	if err != nil {
 		return err
 	}
@@ -64,10 +83,8 @@ func (c *kvPut) Run(ctx context.Context, s *streams) error {
 	defer cancel()
 	opt := c.options(c.target)
 	opt.ContentType = c.ContentType
-	if c.TTL != nil {
-		if opt.TTL = *c.TTL; opt.TTL <= 0 {
-			return fmt.Errorf("--ttl: %s is over already; without --ttl a value lives as long as the bucket says", opt.TTL)
-		}
+	if opt.TTL, err = lifetime(c.TTL); err != nil {
+		return err
 	}
 	if opt.ContentType == "" && isText(value) {
 		opt.ContentType = "text/plain; charset=utf-8"
@@ -121,23 +138,24 @@ func by(w *client.Written) string {
 	return text
 }
 
-func (c *kvPut) value(stdin io.Reader) ([]byte, error) {
+// givenValue returns the value that an argument or the flag --file gives.
+func givenValue(arg *string, file string, stdin io.Reader) ([]byte, error) {
 	switch {
-	case c.File != "" && c.Value != nil:
+	case file != "" && arg != nil:
 		return nil, errors.New("both a VALUE and --file are given; give one")
-	case c.File != "":
-		f, err := os.Open(c.File)
+	case file != "":
+		f, err := os.Open(file)
 		if err != nil {
 			return nil, fmt.Errorf("--file: %w", err)
 		}
 		defer f.Close()
 		return readValue(f)
-	case c.Value == nil:
+	case arg == nil:
 		return nil, errors.New("no value is given; give a VALUE, - for stdin, or --file")
-	case *c.Value == "-":
+	case *arg == "-":
 		return readValue(stdin)
 	}
-	return []byte(*c.Value), nil
+	return []byte(*arg), nil
 }
 
 func readValue(r io.Reader) ([]byte, error) {

@@ -1,14 +1,15 @@
 package buckets
 
 import (
-	"bytes"
 	"encoding/hex"
 	"errors"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/spread"
 	"github.com/dunlindb/dunlin/internal/spread/testnet"
 	"github.com/dunlindb/dunlin/internal/wire"
@@ -21,6 +22,9 @@ const goldenRecord = "9801a56361727473cf0000000100020003c4100102030405060708090a
 
 // goldenSession is a record of version 2, for ever, too.
 const goldenSession = "9902a16201c41001000000000000000000000000000000a131a0c200c3"
+
+// goldenType is a record of version 3.
+const goldenType = "9a03a16201c41001000000000000000000000000000000a131a0c200c2a3736574"
 
 func TestGoldenRecord(t *testing.T) {
 	want := record{"carts", Properties{
@@ -76,14 +80,18 @@ func TestMessagesStay(t *testing.T) {
 // A property that a record leaves out is lost when a node restarts, and never reaches another node.
 func TestEveryPropertyIsStored(t *testing.T) {
 	want := record{"b", Properties{R: "1", W: "all", LastWriteWins: true, TTL: time.Hour, Session: true, Version: Version{Stamp: 1, Node: ring.NodeID{1}}}}
+	typed := want
+	typed.LastWriteWins, typed.Type = false, crdt.Document // they exclude each other
 	properties := reflect.ValueOf(want.Properties)
 	for i := range properties.NumField() {
-		if properties.Field(i).IsZero() {
+		if properties.Field(i).IsZero() && reflect.ValueOf(typed.Properties).Field(i).IsZero() {
 			t.Errorf("give %s a value here", properties.Type().Field(i).Name)
 		}
 	}
-	if got, err := parseRecord(want.Bytes()); err != nil || got != want {
-		t.Errorf("%+v came back as %+v, %v", want, got, err)
+	for _, want := range []record{want, typed} {
+		if got, err := parseRecord(want.Bytes()); err != nil || got != want {
+			t.Errorf("%+v came back as %+v, %v", want, got, err)
+		}
 	}
 }
 
@@ -100,69 +108,75 @@ func TestRecordsOfOtherVersions(t *testing.T) {
 	if got := hex.EncodeToString(present); got != goldenSession {
 		t.Errorf("with a session: %s", got)
 	}
-	later := append(bytes.Clone(present), 0xc3)
-	later[0], later[1] = 0x9a, 3
+	plain.Type = crdt.Set
+	if got := hex.EncodeToString(plain.Bytes()); got != goldenType {
+		t.Errorf("with a type: %s", got)
+	}
+	later := append(plain.Bytes(), 0xc3)
+	later[0], later[1] = 0x9b, 4
 	if r, err := parseRecord(later); err == nil {
 		t.Errorf("a later version is read as %+v", r)
 	}
 }
 
-func TestSessionsWaitForAllMembers(t *testing.T) {
-	able := false
-	d := testnet.New(1).Deps(1)
-	g, err := New(Deps{
-		Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive,
-		Stamp: func() vclock.Stamp { return 1 }, Able: func() bool { return able },
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	on := true
-	if _, err := g.Set(t.Context(), "b", Patch{Session: &on}); !errors.Is(err, ErrInvalid) || g.Get("b").Session {
-		t.Errorf("%v", err)
-	}
-	able = true
-	if _, err := g.Set(t.Context(), "b", Patch{Session: &on}); err != nil || !g.Get("b").Session {
-		t.Errorf("%v", err)
+func TestNewPropertiesWaitForAllMembers(t *testing.T) {
+	for feature, patch := range map[Feature]Patch{Sessions: {Session: new(true)}, Types: {Type: new("set")}} {
+		older := map[Feature][]ring.NodeID{feature: {{3}, {2}}}
+		d := testnet.New(1).Deps(1)
+		g, err := New(Deps{
+			Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Stamp: func() vclock.Stamp { return 1 },
+			Lacking: func(f Feature) []ring.NodeID { return older[f] },
+			Name:    func(id ring.NodeID) string { return "n" + string('0'+id[0]) },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := g.Set(t.Context(), "b", patch); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "n2, n3") || len(g.Names()) > 0 {
+			t.Errorf("%s with older members: %v", feature, err)
+		}
+		if _, err := g.Set(t.Context(), "b", Patch{Session: new(false), Type: new("")}); err != nil {
+			t.Errorf("%s switched off: %v", feature, err)
+		}
+		clear(older)
+		if _, err := g.Set(t.Context(), "b", patch); err != nil || !g.Get("b").Session && g.Get("b").Type == "" {
+			t.Errorf("%s: %v", feature, err)
+		}
 	}
 }
 
-// A bucket has sessions, and a member is put back to its former program, which knows none. It must not lose the other properties, nor
-// those of other buckets. When it is brought up to date again, it learns the rest.
-func TestSessionsLeaveAnOlderProgramTheRest(t *testing.T) {
+// A member is put back to a program that lacks some properties of a bucket. It must not lose the other properties, nor those of other
+// buckets. When it is brought up to date again, it learns the rest.
+func TestNewPropertiesLeaveAnOlderProgramTheRest(t *testing.T) {
 	w := newWorld(t, 2)
-	older := true
+	var lacks []Feature
 	d := w.Deps(1)
 	present, err := New(Deps{
 		Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Stamp: func() vclock.Stamp { return 1 },
-		Reads: func(ring.NodeID) bool { return !older },
+		Lacking: func(f Feature) []ring.NodeID {
+			if slices.Contains(lacks, f) {
+				return d.Alive()
+			}
+			return nil
+		},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	w.Serve(1, present.Handlers())
-	on, policy := true, LWW
-	if missing, err := present.Set(t.Context(), "b", Patch{Session: &on, Conflict: &policy}); err != nil || len(missing) > 0 {
+	if missing, err := present.Set(t.Context(), "b", Patch{Session: new(true), Type: new("set"), R: new("all")}); err != nil || len(missing) > 0 {
 		t.Fatalf("missing %v, %v", missing, err)
 	}
-	check := func(when string, session bool) {
-		t.Helper()
-		if got := w.node(2).Get("b"); !got.LastWriteWins || got.Session != session {
-			t.Errorf("%s: %+v", when, got)
-		}
-	}
-	check("pushed", false)
 	w.Disk(2).Data = map[string][]byte{} // the older program cannot read what the present one had stored
-	w.restart(2)
-	w.node(2).Sync(t.Context())
-	check("pulled", false)
-	older = false
-	w.restart(2)
-	w.node(2).Sync(t.Context())
-	check("up to date again", true)
-	present.Sync(t.Context())
-	if !present.Get("b").Session {
-		t.Error("the others have lost the property")
+	for _, lacks = range [][]Feature{{Sessions, Types}, {Types}, nil} {
+		w.restart(2)
+		w.node(2).Sync(t.Context())
+		if got := w.node(2).Get("b"); got.R != "all" || got.Session == slices.Contains(lacks, Sessions) || (got.Type == "") != slices.Contains(lacks, Types) {
+			t.Errorf("a member without %v has %+v", lacks, got)
+		}
+		present.Sync(t.Context())
+		if got := present.Get("b"); !got.Session || got.Type != crdt.Set {
+			t.Errorf("beside a member without %v, the others have %+v", lacks, got)
+		}
 	}
 }
 
@@ -172,6 +186,8 @@ func TestMalformed(t *testing.T) {
 		"bucket":       func(r *record) { r.bucket = "a b" },
 		"r":            func(r *record) { r.R = "x" },
 		"r as written": func(r *record) { r.R = "ONE" },
+		"type":         func(r *record) { r.Type = "list" },
+		"type and lww": func(r *record) { r.Type, r.LastWriteWins = crdt.Set, true },
 		"w":            func(r *record) { r.W = "0" },
 		"stamp":        func(r *record) { r.Version.Stamp = 1<<63 + 1 },
 		"no stamp":     func(r *record) { r.Version.Stamp = 0 },

@@ -2,6 +2,7 @@ package buckets
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/spread"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
@@ -58,6 +60,7 @@ type Properties struct {
 	LastWriteWins bool          // the conflict policy
 	TTL           time.Duration // of writes that give none; 0: they never expire
 	Session       bool          // each client has a session, without asking for it
+	Type          crdt.Type     // of the values, if they merge by themselves; never together with LastWriteWins
 	Version       Version       // zero: nothing was ever set
 }
 
@@ -76,6 +79,7 @@ type Patch struct {
 	Conflict *string
 	TTL      *time.Duration
 	Session  *bool
+	Type     *string
 }
 
 // apply returns p changed by the patch, or an *InvalidError.
@@ -110,13 +114,31 @@ func (c Patch) apply(p Properties) (Properties, error) {
 	if c.Session != nil {
 		p.Session = *c.Session
 	}
-	return p, nil
+	if c.Type != nil {
+		p.Type = crdt.Type(*c.Type)
+	}
+	return p, p.checkType()
 }
 
-// The format of a record. Records are on disks: this package must be able to read each version for ever.
+// checkType returns an *InvalidError if the type is unknown, or does not go with the other properties.
+func (p Properties) checkType() error {
+	switch {
+	case p.Type == "":
+		return nil
+	case !p.Type.Valid():
+		return &InvalidError{"type", fmt.Sprintf("%.64q is no type; use counter, set or document, or null for none", p.Type)}
+	case p.LastWriteWins:
+		return &InvalidError{"type", fmt.Sprintf("a %s merges concurrent writes, and conflict=lww drops them; set one of the two to null", p.Type)}
+	}
+	return nil
+}
+
+// The formats of a record. Records are on disks: this package must be able to read each version for ever. Each version appends one
+// field. A record is written in the oldest version that holds its properties, so that older programs can read it.
 const (
-	recordVersion = 2
-	firstRecord   = 1 // without Session. It is still written for who needs no more, since nodes of the first releases read nothing else
+	firstRecord   = 1
+	sessionRecord = 2
+	typeRecord    = 3
 	firstFields   = 8
 	maxStamp      = 1 << 62 // so that a stamp can always be counted up
 )
@@ -130,8 +152,9 @@ type record struct {
 // fields are in the order in which they are stored and sent. The time to live is in milliseconds.
 func (r *record) fields(ttl *int64) []any {
 	return []any{
-		recordVersion, wire.Max(MaxName, &r.bucket), &r.Version.Stamp, &r.Version.Node,
+		typeRecord, wire.Max(MaxName, &r.bucket), &r.Version.Stamp, &r.Version.Node,
 		wire.Max(8, &r.R), wire.Max(8, &r.W), &r.LastWriteWins, wire.Max(int(MaxTTL.Milliseconds()), ttl), &r.Session,
+		wire.Max(16, (*string)(&r.Type)),
 	}
 }
 
@@ -140,8 +163,11 @@ func (r record) Name() string { return r.bucket }
 
 // newest merges two records of a bucket. Of one version, a node may hold what its former program could read of it.
 func newest(a, b record) record {
-	if newer := b.Version.Compare(a.Version); newer > 0 || newer == 0 && b.Session {
+	switch newer := b.Version.Compare(a.Version); {
+	case newer > 0:
 		return b
+	case newer == 0:
+		a.Session, a.Type = a.Session || b.Session, cmp.Or(a.Type, b.Type)
 	}
 	return a
 }
@@ -153,23 +179,27 @@ func (r record) Identity() []byte {
 	if r.Session {
 		b = append(b, 1)
 	}
-	return b
+	return append(b, r.Type...)
 }
 
 // Bytes implements spread.Record.
 func (r record) Bytes() []byte {
 	ttl := r.TTL.Milliseconds()
-	fields := r.fields(&ttl)
-	if !r.Session {
-		fields = fields[:firstFields]
-		fields[0] = firstRecord
+	version := firstRecord
+	switch {
+	case r.Type != "":
+		version = typeRecord
+	case r.Session:
+		version = sessionRecord
 	}
+	fields := r.fields(&ttl)[:firstFields+version-firstRecord]
+	fields[0] = version
 	return wire.Marshal(fields...)
 }
 
 func parseRecord(b []byte) (r record, err error) {
 	var ttl int64
-	if err := wire.UnmarshalFormats(b, r.fields(&ttl), firstFields); err != nil {
+	if err := wire.UnmarshalFormats(b, r.fields(&ttl), firstFields, firstFields+1); err != nil {
 		return record{}, fmt.Errorf("bucket properties: %w", err)
 	}
 	r.TTL = time.Duration(ttl) * time.Millisecond
@@ -186,7 +216,7 @@ func parseRecord(b []byte) (r record, err error) {
 func (r record) check() error {
 	asR, errR := quorum("r", r.R)
 	asW, errW := quorum("w", r.W)
-	if err := errors.Join(CheckName(r.bucket), errR, errW); err != nil {
+	if err := errors.Join(CheckName(r.bucket), errR, errW, r.checkType()); err != nil {
 		return fmt.Errorf("%w: %v", wire.ErrMalformed, err)
 	}
 	if v := r.Version; asR != r.R || asW != r.W || v.Stamp == 0 || v.Stamp > maxStamp || v.Node.IsZero() {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/spread"
@@ -25,10 +26,39 @@ type Deps struct {
 	// Stamp is a fresh reading of the node's hybrid logical clock.
 	Stamp func() vclock.Stamp
 	Log   *slog.Logger // nil: slog.Default
-	// Able reports whether all members can read properties that the first releases did not have. Nil: they can.
-	Able func() bool
-	// Reads reports whether a member can read them. Nil: it can.
-	Reads func(ring.NodeID) bool
+	// Lacking returns the members, live or not, whose program is not known to have a feature. Nil: all have all.
+	Lacking func(Feature) []ring.NodeID
+	// Name returns the name of a member. It is required with Lacking.
+	Name func(ring.NodeID) string
+}
+
+// Feature is a property that older programs cannot read. Its text is the name of the property.
+type Feature string
+
+// The features.
+const (
+	Sessions Feature = "session"
+	Types    Feature = "type"
+)
+
+func (d Deps) lacking(f Feature) []ring.NodeID {
+	if d.Lacking == nil {
+		return nil
+	}
+	return d.Lacking(f)
+}
+
+// require returns an *InvalidError that names the members which lack a feature, if there are any.
+func (d Deps) require(f Feature) error {
+	var names []string
+	for _, id := range d.lacking(f) {
+		names = append(names, d.Name(id))
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	return &InvalidError{string(f), "every member must run a program that knows this property; update or start " + strings.Join(names, ", ") + " first"}
 }
 
 const (
@@ -52,7 +82,10 @@ func New(d Deps) (*Registry, error) {
 	table, err := spread.New(spread.Deps{Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Log: d.Log}, spread.Kind[record]{
 		What: "bucket properties", Stored: metaPrefix, Endpoints: "buckets.", Most: maxKnown, Parse: parseRecord, Merge: newest,
 		For: func(peer ring.NodeID, r record) record {
-			r.Session = r.Session && (d.Reads == nil || d.Reads(peer))
+			r.Session = r.Session && !slices.Contains(d.lacking(Sessions), peer)
+			if r.Type != "" && slices.Contains(d.lacking(Types), peer) {
+				r.Type = ""
+			}
 			return r
 		},
 	})
@@ -72,15 +105,27 @@ func (g *Registry) Get(bucket string) Properties { return g.All()[bucket].Proper
 // Names returns the buckets that have properties, sorted.
 func (g *Registry) Names() []string { return slices.Sorted(maps.Keys(g.All())) }
 
+// Check returns the *InvalidError with which Set would refuse a patch now, or nil. It changes nothing.
+func (g *Registry) Check(bucket string, patch Patch) error {
+	if err := CheckName(bucket); err != nil {
+		return err
+	}
+	p, err := patch.apply(g.Get(bucket))
+	if err == nil && patch.Session != nil && p.Session {
+		err = g.deps.require(Sessions)
+	}
+	if err == nil && patch.Type != nil && p.Type != "" {
+		err = g.deps.require(Types)
+	}
+	return err
+}
+
 // Set changes a bucket's properties: on this node's disk, then at every live member. It waits for them until ctx
 // ends, 5 s at most, and returns those that have not confirmed; they will pull the change later. Errors are ErrInvalid
 // (an *InvalidError), ErrTooMany, or the store's, and then nothing was changed.
 func (g *Registry) Set(ctx context.Context, bucket string, patch Patch) (missing []ring.NodeID, err error) {
-	if err := CheckName(bucket); err != nil {
+	if err := g.Check(bucket, patch); err != nil {
 		return nil, err
-	}
-	if patch.Session != nil && *patch.Session && g.deps.Able != nil && !g.deps.Able() {
-		return nil, &InvalidError{"session", "a member runs an older program, which does not know this property; update all nodes first"}
 	}
 	return g.Change(ctx, bucket, func(old record, known bool) (record, error) {
 		if n := len(g.All()); !known && n >= MaxBuckets {

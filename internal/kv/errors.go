@@ -1,11 +1,33 @@
 package kv
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+
+	"github.com/dunlindb/dunlin/internal/crdt"
+)
 
 // After each error of this file, the attempt has stored nothing.
 
 // ErrSessionUnsure refuses a write in a session whose preceding read was degraded.
 var ErrSessionUnsure = errors.New("too few replicas answer to tell whether they hold all that this session has seen; nothing was stored or deleted")
+
+// ErrContext refuses a write with a context in a bucket that has a type.
+var ErrContext = errors.New("a bucket with a type takes no context")
+
+// TypeError refuses a change that is for another type than the bucket's.
+type TypeError struct {
+	Bucket crdt.Type // "": the bucket has no type
+	Change crdt.Type
+}
+
+// Error names the types.
+func (e *TypeError) Error() string {
+	if e.Bucket == "" {
+		return fmt.Sprintf("this request changes a %s, but the bucket has no type", e.Change)
+	}
+	return fmt.Sprintf("this request changes a %s, but the bucket's type is %s", e.Change, e.Bucket)
+}
 
 // ConditionError refuses a write whose condition does not hold. Its fields describe the read that showed this.
 type ConditionError struct {

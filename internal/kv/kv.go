@@ -15,6 +15,7 @@ import (
 
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -23,6 +24,7 @@ import (
 // Coordinator reads and writes over a quorum. Each call ends when its context does.
 type Coordinator interface {
 	Put(ctx context.Context, req coordinator.PutRequest) (coordinator.PutResult, error)
+	Change(ctx context.Context, req coordinator.ChangeRequest) (coordinator.PutResult, error)
 	Get(ctx context.Context, req coordinator.GetRequest) (coordinator.GetResult, error)
 	List(ctx context.Context, req coordinator.ListRequest) (coordinator.ListPage, error)
 }
@@ -37,7 +39,7 @@ type kind interface {
 
 // Service reads, writes and lists keys. It is safe for concurrent use.
 type Service struct {
-	siblings, lastWriter kind
+	siblings, lastWriter, typed kind
 }
 
 // Options are what a Service needs of its node. The zero value suits a single node.
@@ -59,12 +61,15 @@ func New(c Coordinator, o Options) *Service {
 	return &Service{
 		siblings:   &plain{coordinator: c, now: o.Now, olderNodes: o.OlderNodes},
 		lastWriter: &lastWriter{plain{coordinator: c, now: o.Now, olderNodes: o.OlderNodes, lastWriteWins: true}},
+		typed:      &typed{plain{coordinator: c, now: o.Now}},
 	}
 }
 
 // kindOf is the one place that chooses by the kind of a bucket.
 func (s *Service) kindOf(t Target) kind {
 	switch {
+	case t.Props.Type != "":
+		return s.typed
 	case t.Props.LastWriteWins:
 		return s.lastWriter
 	default:
@@ -77,9 +82,8 @@ func (s *Service) Read(ctx context.Context, r Read) (Result, error) {
 	return s.kindOf(r.Target).read(ctx, r)
 }
 
-// Write writes or deletes one key. Errors are those of errors.go and those of the coordinator.
+// Write writes or deletes one key. Errors are those of errors.go, of package crdt and of the coordinator.
 func (s *Service) Write(ctx context.Context, w Write) (Result, error) {
-	w.id = w.newID()
 	return s.kindOf(w.Target).write(ctx, w)
 }
 
@@ -130,10 +134,12 @@ type WriteOptions struct {
 	Trace      *coordinator.Trace // nil: not recorded
 }
 
-// Write is a write or delete of one key.
+// Write is a write, change or delete of one key.
 type Write struct {
 	Target
 	WriteOptions
+	// Change is the type that Value is a change of: an amount, {"add":…,"remove":…} or a merge patch. "": Value is a whole value.
+	Change         crdt.Type
 	Value          []byte
 	ContentType    string
 	Expiry         int64 // Unix milliseconds; 0: TTL applies

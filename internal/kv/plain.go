@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -18,9 +19,11 @@ type plain struct {
 	lastWriteWins bool // set by the kind lastWriter; the floors below take the policy in this form
 }
 
-// view returns what a client sees of an object now.
+// view returns what a client sees of an object now. Typed siblings are joined in every kind of bucket, since the bucket's type may
+// have been removed, or this node may not know of it yet.
 func (p *plain) view(o vclock.Object) View {
-	a := o.Answer(p.now().UnixMilli(), p.lastWriteWins)
+	now := p.now().UnixMilli()
+	a := crdt.Show(o, now).Answer(now, p.lastWriteWins)
 	return View{Answer: a, Version: versionOf(a)}
 }
 
@@ -38,24 +41,30 @@ func (p *plain) keys(ctx context.Context, req coordinator.ListRequest) (coordina
 }
 
 func (p *plain) read(ctx context.Context, r Read) (Result, error) {
+	res, stored, err := p.get(ctx, r)
+	if !res.Context.IsZero() { // the key was written once
+		res.Token = p.token(r.Target, res.Context, stored)
+	}
+	return res, err
+}
+
+// get is read without the token. It also returns the object as the replicas hold it.
+func (p *plain) get(ctx context.Context, r Read) (Result, vclock.Object, error) {
 	req := coordinator.GetRequest{
 		Bucket: r.Bucket, Key: r.Key, R: r.R.Word, PR: r.PR, Sloppy: r.Sloppy, LastWriteWins: p.lastWriteWins, Trace: r.Trace,
 	}
 	req.Seen, req.Hears = seenOf(r.Session, r.Target)
 	got, err := p.coordinator.Get(ctx, req)
 	if err != nil {
-		return Result{}, err
+		return Result{}, vclock.Object{}, err
 	}
 	res := Result{View: p.view(got.Object), Acks: got.Acks, N: got.N, Degraded: got.Degraded}
-	if !res.Context.IsZero() { // the key was written once
-		res.Token = p.token(r.Target, res.Context, got.Object)
-	}
 	if r.Session != nil {
 		res.Seen = session.Answer{
 			Key: session.KeyOf(r.Scope()), Object: got.Object, Late: got.Late, Read: true, Degraded: got.Degraded, LastWriteWins: p.lastWriteWins,
 		}
 	}
-	return res, nil
+	return res, got.Object, nil
 }
 
 // replaceTries bounds the attempts of a write with Replace. Between its read and its write, other clients may fill the key with
@@ -63,6 +72,10 @@ func (p *plain) read(ctx context.Context, r Read) (Result, error) {
 const replaceTries = 5
 
 func (p *plain) write(ctx context.Context, w Write) (Result, error) {
+	if w.Change != "" {
+		return Result{}, &TypeError{Change: w.Change}
+	}
+	w.id = w.newID()
 	sent, mayRead := w.Context, w.mayReadContext()
 	put, err := p.put(ctx, &w)
 	if err != nil {
@@ -192,7 +205,7 @@ func (p *plain) countSiblings(ctx context.Context, w *Write, err error) error {
 		return err
 	}
 	conflict := &ConflictError{Err: err}
-	if res, err := p.read(ctx, Read{w.Target, ReadOptions{R: w.R, Sloppy: w.Sloppy}}); err == nil {
+	if res, _, err := p.get(ctx, Read{w.Target, ReadOptions{R: w.R, Sloppy: w.Sloppy}}); err == nil {
 		conflict.Siblings = len(res.Live)
 	}
 	return conflict

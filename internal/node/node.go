@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -325,6 +326,9 @@ func rpcAddr(host, listen string) string {
 
 func (n *Node) self() ring.NodeID { return n.dir.Identity().Node }
 
+// bucketCapabilities says which capability a member needs to read a property.
+var bucketCapabilities = map[buckets.Feature]cluster.Capabilities{buckets.Sessions: cluster.CapBucketSessions, buckets.Types: cluster.CapTypes}
+
 func (n *Node) joinProtocols() (err error) {
 	n.gate.LostRounds = n.store.MayHaveLostRounds
 	var hlc vclock.HLC
@@ -335,8 +339,8 @@ func (n *Node) joinProtocols() (err error) {
 	stamp := func() vclock.Stamp { return hlc.Next(now().UnixMilli()) }
 	n.buckets, err = buckets.New(buckets.Deps{
 		Self: n.self(), Store: meta{n.store}, Peers: n.transport, Alive: n.livePeers, Holding: n.store.Buckets, Log: n.log, Stamp: stamp,
-		Able:  func() bool { return n.cluster.Able(cluster.CapBucketSessions) },
-		Reads: func(id ring.NodeID) bool { return !slices.Contains(n.cluster.Lacking(cluster.CapBucketSessions), id) },
+		Lacking: func(f buckets.Feature) []ring.NodeID { return n.cluster.Lacking(bucketCapabilities[f]) },
+		Name:    func(id ring.NodeID) string { return cmp.Or(n.view().Name(id), id.String()) },
 	})
 	if err != nil {
 		return err

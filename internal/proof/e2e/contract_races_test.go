@@ -225,10 +225,10 @@ func connections(t *testing.T, f *flock) {
 func methods(t *testing.T, f *flock) {
 	p := f.nodes[0]
 	for path, allow := range map[string]string{
-		"/kv/m/k": "DELETE, GET, HEAD, PUT", "/kv/m": "GET, HEAD, POST", "/batch": "POST", "/buckets": "GET, HEAD",
+		"/kv/m/k": "DELETE, GET, HEAD, PATCH, POST, PUT", "/kv/m": "GET, HEAD, POST", "/batch": "POST", "/buckets": "GET, HEAD",
 		"/buckets/m": "GET, HEAD, PUT", "/cluster/members": "GET, HEAD", "/metrics": "GET, HEAD", "/readyz": "GET, HEAD",
 	} {
-		for _, method := range []string{"PATCH", "OPTIONS"} {
+		for _, method := range []string{"OPTIONS"} {
 			if no := send(t, method, p.url(path), ""); no.status != 405 || no.header.Get("Allow") != allow {
 				t.Errorf("%s %s: %d, Allow %q", method, path, no.status, no.header.Get("Allow"))
 			}

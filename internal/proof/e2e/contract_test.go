@@ -57,7 +57,7 @@ func want(t *testing.T, status int, method, url, body string, headers ...string)
 	}
 	if status >= 400 && method != http.MethodHead {
 		p := a.problem(t)
-		isWrite := method == http.MethodPut || method == http.MethodPost || method == http.MethodDelete
+		isWrite := method == http.MethodPut || method == http.MethodPost || method == http.MethodPatch || method == http.MethodDelete
 		if p.Status != status || p.Type == "" || p.Title == "" || p.Detail == "" || (p.Outcome != "") != isWrite {
 			t.Errorf("%s %s: problem %s", method, url, a.body)
 		}

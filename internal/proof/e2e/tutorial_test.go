@@ -19,7 +19,7 @@ import (
 )
 
 // The first pages of the manual, in the order in which they are read.
-var firstPages = []string{"README.md", "docs/tutorial.md", "docs/clients.md"}
+var firstPages = []string{"README.md", "docs/tutorial.md", "docs/types.md", "docs/clients.md"}
 
 // doneAlready are the commands that get a reader as far as TestMain got, and the one that runs this test.
 var doneAlready = []string{
@@ -33,7 +33,7 @@ const patience = 20 * time.Second
 //
 //   - In a block of console, a line that begins with "$ " is a command, and the lines below it are its answer. In a block of sh,
 //     each line is a command. A block of text is the terminal of dunlin dev: its first line is typed there.
-//   - The number behind kill is the one that dunlin dev prints.
+//   - The number behind kill is the one that dunlin dev prints: of its last node, or of the nodes that a comment names.
 //   - "…" in the text, with the letters and digits that touch it, stands for anything. White space is not compared, nor are
 //     the headers that the text leaves out.
 //   - A command that changes nothing is repeated until it answers as in the text.
@@ -65,6 +65,7 @@ func TestTutorial(t *testing.T) {
 type step struct {
 	where   string // page and line
 	command string
+	comment string
 	answer  string // as the page shows it
 	typed   bool   // in the terminal of dunlin dev
 }
@@ -80,8 +81,8 @@ func stepsOf(page, text string) (steps []step) {
 			block, begins = strings.TrimPrefix(line, fence), true
 			continue
 		case block == "sh" && line != "", block == "console" && prompted, block == "text" && begins:
-			command, _, _ = strings.Cut(command, "  #")
-			steps = append(steps, step{where: fmt.Sprintf("%s:%d", page, i+1), command: strings.TrimSpace(command), typed: block == "text"})
+			command, comment, _ := strings.Cut(command, "  #")
+			steps = append(steps, step{where: fmt.Sprintf("%s:%d", page, i+1), command: strings.TrimSpace(command), comment: comment, typed: block == "text"})
 		case block == "console" || block == "text":
 			steps[len(steps)-1].answer += line + "\n"
 		}
@@ -112,6 +113,9 @@ func (r *reader) follow(s step) {
 		return
 	case s.typed:
 		r.typeInDev(s)
+		return
+	case killInText.MatchString(s.command) && s.comment != "":
+		r.killNamed(strings.Fields(s.comment))
 		return
 	case killInText.MatchString(s.command):
 		s.command = r.killNow()
@@ -147,6 +151,30 @@ func (r *reader) killNow() string {
 	return shown[1]
 }
 
+// killNamed kills nodes by the process ids that dev has shown last, and waits until dev has noticed.
+func (r *reader) killNamed(names []string) {
+	r.t.Helper()
+	before, command := r.dev.stdout.String(), "kill -9"
+	for _, name := range names {
+		shown := regexp.MustCompile(name+`(?: starts, pid| +http\S+ +) (\d+)`).FindAllStringSubmatch(before, -1)
+		if shown == nil {
+			r.t.Fatalf("dev shows no process id of %s:\n%s", name, before)
+		}
+		command += " " + shown[len(shown)-1][1]
+	}
+	if _, err := r.shell(command); err != nil {
+		r.t.Fatal(err)
+	}
+	until(r.t, patience, "reported by dev", func() error {
+		for _, name := range names {
+			if !strings.Contains(r.dev.stdout.String()[len(before):], name+" ended") {
+				return fmt.Errorf("the end of %s", name)
+			}
+		}
+		return nil
+	})
+}
+
 func (r *reader) typeInDev(s step) {
 	r.t.Helper()
 	before := len(r.dev.stdout.String())
@@ -161,7 +189,7 @@ func (r *reader) typeInDev(s step) {
 var (
 	portInText = regexp.MustCompile(`127\.0\.0\.1:800([1-9])\b`)
 	killInText = regexp.MustCompile(`^kill -9 \d+`)
-	changes    = regexp.MustCompile(`-X |kv (put|rm)|dunlin load`)
+	changes    = regexp.MustCompile(`-X |kv (put|rm|add|change-set|patch)|>>|dunlin load`)
 	elided     = regexp.MustCompile(`\w*…\w*`)
 )
 

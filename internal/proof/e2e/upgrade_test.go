@@ -19,7 +19,8 @@ import (
 
 // An operator replaces the program of the latest release by this one, node after node, while clients work. One node goes back
 // to the release for a while. A new node joins the mixed cluster and leaves it later. Nothing acknowledged is lost, nothing
-// deleted comes back, and no request fails. Tokens, sessions and contexts of either program work on all nodes.
+// deleted comes back, and no request fails. Tokens, sessions and contexts of either program work on all nodes. A bucket gets
+// a type only when all nodes know types, and its counter stays exact while a node runs the release again.
 func TestRollingUpgrade(t *testing.T) {
 	heavy(t)
 	rollingUpgrade(t, released)
@@ -54,16 +55,22 @@ func rollingUpgrade(t *testing.T, commit string) {
 	u.admit(f.nodes[3])
 	u.work("a new node has joined")
 	u.replace(f.nodes[1], binary)
+	u.awaitOlder(1)
+	u.typeIsRefused("n3")
 	u.replace(f.nodes[2], binary)
 	u.awaitOlder(0)
 	if u.regular != nil {
 		u.regular.rereadAt = f.nodes[1] // the release cannot read the packed context that the client holds
 	}
+	expect(t, http.StatusOK, "PUT", f.nodes[0].url("/buckets/views"), `{"type":"counter"}`)
+	u.count(4, f.nodes...)
 	u.replace(f.nodes[0], older)
 	u.awaitOlder(1)
+	u.count(7, f.nodes[1:]...)
 	u.leave(f.nodes[3], f.nodes[0])
 	u.replace(f.nodes[0], binary)
 	u.awaitOlder(0)
+	u.count(10, u.nodes...)
 	u.judge()
 }
 
