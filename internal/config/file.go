@@ -83,6 +83,9 @@ func syntaxError(path string, text []byte, err error) error {
 		})
 		return fmt.Errorf("%s:%d: %s; save the file as plain text in UTF-8", path, line, cause)
 	}
+	if hasNoBreakSpace := func(l []byte) bool { return bytes.Contains(l, []byte(":\u00a0")) }; hasNoBreakSpace(text) {
+		return fmt.Errorf("%s:%d: a no-break space follows the colon; type a plain space", path, lineOf(hasNoBreakSpace))
+	}
 	line := "1"
 	if m := yamlLine.FindStringSubmatch(cause); m != nil {
 		line, cause = m[1], cause[len(m[0]):]

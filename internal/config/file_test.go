@@ -44,6 +44,7 @@ func TestRefusalsOfASettingsFileNameTheLine(t *testing.T) {
 		"secret: !env hidden":  "f:2: setting \"secret\": a value that begins with !",
 		"secret: *hidden":      "f:2: a value that begins with *",
 		"secret=hidden: x":     "f:2: expected a colon and a space after \"secret\"",
+		"n:\u00a03\nw: 2":      "f:2: a no-break space",
 		"secret: @hidden":      "f:2: at or after this line",
 		"# Gr\xfc\xdfe\nn: 3":  "f:2: invalid leading UTF-8 octet; save the file",
 		"  access: required\n": "f:2: at or after this line",
