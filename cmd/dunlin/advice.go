@@ -47,6 +47,8 @@ func advice(err error) string {
 		return "use http:// in --url (DUNLIN_URL), or the port of the node's --https"
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
 		return "the other side closed the connection; check that the node runs, and that --url (DUNLIN_URL) has the port of its --http or --https"
+	case err != nil && strings.Contains(err.Error(), "malformed HTTP"): // net/http has no type for it
+		return "that port does not speak HTTP; give --url (DUNLIN_URL) the port of the node's --http or --https"
 	case errors.Is(err, context.DeadlineExceeded):
 		return "no answer came within the time limit"
 	}
@@ -80,10 +82,27 @@ func adviceForProblem(p *client.Problem) string {
 	return "commands take a token by DUNLIN_TOKEN or --token-file, the nodes' secret by DUNLIN_SECRET_FILE, or --client-cert at an https URL of a node with --tls-client-ca"
 }
 
+// aboutUsage adds advice to an error of the parser.
+func aboutUsage(args []string, err error) error {
+	return aboutDurations(aboutWords(args, aboutDashes(args, err)))
+}
+
 // aboutDurations names the units of a duration. The parser's message does not.
 func aboutDurations(err error) error {
 	if text, _, found := strings.Cut(err.Error(), ": time: "); found {
 		return fmt.Errorf("%s; use a number with the unit ms, s, m or h, such as 30s, or 168h for a week", text)
+	}
+	return err
+}
+
+// aboutWords explains too many or too few arguments of a command about a key.
+func aboutWords(args []string, err error) error {
+	switch text := err.Error(); {
+	case len(args) < 3 || args[0] != "kv" || strings.Contains(text, "did you mean"):
+	case strings.HasPrefix(text, "unexpected argument"):
+		return fmt.Errorf("%w; put a key or value that has spaces in quotes", err)
+	case strings.HasPrefix(text, `expected "<key>"`):
+		return fmt.Errorf("%w; bucket and key are two words: dunlin kv get demo greeting", err)
 	}
 	return err
 }

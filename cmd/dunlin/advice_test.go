@@ -119,8 +119,11 @@ func TestRefusalsBeforeARequest(t *testing.T) {
 	defer node.Close()
 	t.Setenv("DUNLIN_URL", node.URL)
 	expectRun(t, 1, "168h for a week", "user", "add", "ada", "--expires", "7d")
-	expectRun(t, 1, "is in the past", "user", "add", "ada", "--expires=-1h")
+	expectRun(t, 1, "use 1s or more", "user", "add", "ada", "--expires=-1h")
 	expectRun(t, 1, "the id of the token is empty", "user", "revoke", "ada", "")
+	expectRun(t, 1, "give --weight", "update", "n1")
+	expectRun(t, 1, "in quotes", "kv", "put", "b", "k", "hello", "world")
+	expectRun(t, 1, "two words", "kv", "get", "b/k")
 }
 
 func TestTheCommandInAnAdviceTakesAKeyWithADash(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/dunlindb/dunlin/internal/certs"
 )
@@ -71,7 +72,7 @@ func (c *certCmd) node(s *streams) (*certs.Authority, error) {
 		if hosts, err = certs.ParseHosts(c.Hosts); err != nil {
 			return nil, fmt.Errorf("--hosts: %w", err)
 		}
-	case errors.Is(err, os.ErrNotExist):
+	case errors.Is(err, os.ErrNotExist), errors.Is(err, syscall.ENOTDIR): // OpenAuthority reports the latter
 		hosts = []string{"localhost", "127.0.0.1"}
 	case err != nil:
 		return nil, fmt.Errorf("give --hosts, because those of the old certificate cannot be kept: %w", err)

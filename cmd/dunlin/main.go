@@ -108,7 +108,7 @@ func run(ctx context.Context, args []string, io *streams) int {
 	}
 	call, err := parser.Parse(args)
 	if err != nil {
-		return fail(io, aboutDurations(aboutDashes(args, c.Serve.lines.locate(err))))
+		return fail(io, aboutUsage(args, c.Serve.lines.locate(err)))
 	}
 	return fail(io, call.Run())
 }

@@ -78,6 +78,9 @@ func (c *replaceCmd) Run(ctx context.Context, s *streams) error {
 
 // Run makes the change.
 func (c *updateCmd) Run(ctx context.Context, s *streams) error {
+	if c.Weight == 0 && c.Zone == nil {
+		return errors.New("give --weight with a number from 1, --zone, or both")
+	}
 	return c.change(ctx, s, client.Change{Action: "update", Node: c.Node, Weight: c.Weight, Zone: c.Zone})
 }
 
@@ -89,7 +92,7 @@ func (c *cancelCmd) Run(ctx context.Context, s *streams) error {
 // Run prints what a change would do.
 func (c *planCmd) Run(ctx context.Context, s *streams) error {
 	if c.Node == "" && c.Action != "cancel" {
-		return fmt.Errorf("plan %s: the name of what it is about is missing", c.Action)
+		return fmt.Errorf("plan %s: the name of the node or bucket is missing", c.Action)
 	}
 	ch := client.Change{Action: c.Action, Node: c.Node, Weight: c.Weight, Zone: c.Zone, N: c.N}
 	if c.Action == "bucket" {
@@ -237,7 +240,7 @@ func awaitChange(ctx context.Context, s *streams, cluster *client.Client, epoch 
 		case err != nil && ctx.Err() == nil:
 			return plain(err)
 		case ctx.Err() != nil:
-			return errors.New("not waited for; the change goes on, see /cluster/transfers")
+			return errors.New("not waited for; the change goes on, see dunlin status --watch")
 		case t.Epoch >= epoch && !t.Changing:
 			fmt.Fprintf(s.out, "done: epoch %d\n", t.Epoch)
 			return nil

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"os"
 	"slices"
@@ -106,7 +107,39 @@ func (o *operator) RoundTrip(r *http.Request) (*http.Response, error) {
 	o.asked.Store(true)
 	again := o.signed(r)
 	again.Body = body
-	return o.next.RoundTrip(again)
+	return o.next.RoundTrip(again.WithContext(withoutFirstCopy(r.Context())))
+}
+
+// withoutFirstCopy hides the next copy of a request from the client's trace. The client counts copies, and reports a write with two as
+// one that may have been stored. A copy that got 401 has stored nothing.
+func withoutFirstCopy(ctx context.Context) context.Context {
+	trace := httptrace.ContextClientTrace(ctx)
+	if trace == nil || trace.GetConn == nil {
+		return ctx
+	}
+	var seen atomic.Bool
+	quiet := *trace
+	quiet.GetConn = func(address string) {
+		if seen.Swap(true) {
+			trace.GetConn(address)
+		}
+	}
+	return retraced{ctx, &quiet}
+}
+
+// retraced replaces the trace of a context. httptrace.WithClientTrace can only add to it.
+type retraced struct {
+	context.Context
+	trace *httptrace.ClientTrace
+}
+
+// Value implements context.Context.
+func (c retraced) Value(key any) any {
+	v := c.Context.Value(key)
+	if _, ok := v.(*httptrace.ClientTrace); ok {
+		return c.trace
+	}
+	return v
 }
 
 // CloseIdleConnections has the client close them.

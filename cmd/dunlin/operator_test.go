@@ -56,3 +56,18 @@ func TestOperatorSignsWhatIsAskedFor(t *testing.T) {
 		t.Errorf("a credential went over plain HTTP; answer %d", status)
 	}
 }
+
+func TestAWriteThatWasRefusedUnsignedAndSignedHasStoredNothing(t *testing.T) {
+	t.Setenv("DUNLIN_SECRET", "a secret of some length")
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") == "" {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		w.Header().Set("Content-Type", "application/problem+json")
+		w.WriteHeader(http.StatusBadRequest)
+		fmt.Fprint(w, `{"detail":"w is out of range","outcome":"none"}`)
+	}))
+	defer node.Close()
+	expectRun(t, 1, "w is out of range\n", "kv", "rm", "b", "k", "--w", "9", "--url", node.URL)
+}

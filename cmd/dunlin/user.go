@@ -32,11 +32,19 @@ type rightsFlags struct {
 }
 
 func (f rightsFlags) user(name string) client.User {
-	u := client.User{Name: name, Read: f.Read, Write: f.Write, Admin: f.Manage}
+	u := client.User{Name: name, Read: trimmed(f.Read), Write: trimmed(f.Write), Admin: trimmed(f.Manage)}
 	if f.Admin {
-		u.Admin = append(slices.DeleteFunc(slices.Clone(f.Manage), func(bucket string) bool { return bucket == "*" }), "*")
+		u.Admin = append(slices.DeleteFunc(u.Admin, func(bucket string) bool { return bucket == "*" }), "*")
 	}
 	return u
+}
+
+// trimmed returns the items of a list without the spaces after its commas.
+func trimmed(list []string) (out []string) {
+	for _, item := range list {
+		out = append(out, strings.TrimSpace(item))
+	}
+	return out
 }
 
 // lifeFlag is the life of a token.
@@ -46,8 +54,8 @@ type lifeFlag struct {
 
 // Validate is called by the parser, so that user add makes no user whose token is then refused.
 func (f lifeFlag) Validate() error {
-	if f.Expires < 0 {
-		return fmt.Errorf("--expires: %s is in the past; use a duration such as 24h, or leave it out", f.Expires)
+	if f.Expires != 0 && f.Expires < time.Second {
+		return fmt.Errorf("--expires: %s is too short; use 1s or more, or leave it out", f.Expires)
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func checkGrants(grants []Grant) error {
 			return fmt.Errorf("%s to %s is no right; use read, write or admin", g.Right, g.Pattern)
 		}
 		if seen[g.Pattern] {
-			return fmt.Errorf("%s is given twice", g.Pattern)
+			return fmt.Errorf("%s is given twice; give only its highest right, which includes the lower ones", g.Pattern)
 		}
 		seen[g.Pattern] = true
 	}
