@@ -182,7 +182,7 @@ func (a *api) newAdmin() *admin.API {
 		Buckets: d.Buckets, Access: d.Access, Cluster: d.Cluster, Healing: d.Healing, Membership: d.Membership, Peers: d.Peers, Measured: d.Measured,
 		Epochs: a.epochs, NameOf: a.nameOf, Judge: a.judge,
 		Credentials: func() (bool, string) { return a.required.Load(), a.exposed() },
-		R:           a.opt.R, W: a.opt.W, DefaultTimeout: a.opt.DefaultTimeout, Timeouts: a.timeouts, Log: d.Log,
+		R:           a.opt.R, W: a.opt.W, DefaultTimeout: a.opt.DefaultTimeout, Timeouts: a.timeouts, Log: d.Log, Now: d.Now,
 	})
 }
 

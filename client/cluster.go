@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 )
 
 // Member is one node of the cluster as the answering node knows it.
@@ -43,6 +44,7 @@ type Overview struct {
 	ID      string         `json:"id"`
 	Epoch   uint64         `json:"epoch"`
 	Members []MemberReport `json:"members"`
+	Clock   time.Time      `json:"clock,omitzero"` // of the node that asked, when it had all answers; zero: not known
 }
 
 // MemberReport is what is known of one node, and what the node says of itself.
@@ -55,6 +57,9 @@ type MemberReport struct {
 	Transfers *Transfers `json:"transfers,omitempty"` // nil: not known
 	Access    string     `json:"access,omitempty"`    // open, or required: it asks its clients for credentials; empty: not known
 	Warning   string     `json:"warning,omitempty"`   // it is open to other machines, and nobody has decided so
+
+	// ClockOffset is by how many seconds its clock is at least ahead of the asking node's, or behind if negative; nil: not known.
+	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
 }
 
 // Overview has one node ask all others how they are, for a second at most. A node of the first releases asks nobody, and

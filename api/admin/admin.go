@@ -93,6 +93,7 @@ type Deps struct {
 	DefaultTimeout time.Duration
 	Timeouts       web.Timeouts
 	Log            *slog.Logger
+	Now            func() time.Time // the node's wall clock
 }
 
 // API has the handlers. It is safe for concurrent use.

@@ -30,11 +30,14 @@ type report struct {
 	Access    string            `json:"access,omitempty"`  // open or required; older programs, which are open, leave it out
 	Warning   string            `json:"warning,omitempty"` // the node is open, and nobody has decided so
 	Transfers *client.Transfers `json:"transfers,omitempty"`
+	Clock     time.Time         `json:"clock,omitzero"` // when the node made the report; older programs leave it out
 }
 
 type memberReport struct {
 	client.Member
 	report
+	// ClockOffset is by how many seconds the member's clock is at least ahead of this node's, or behind if negative.
+	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
 }
 
 type overviewJSON struct {
@@ -42,6 +45,7 @@ type overviewJSON struct {
 	ID      string         `json:"id"`
 	Epoch   uint64         `json:"epoch"`
 	Members []memberReport `json:"members"`
+	Clock   time.Time      `json:"clock"` // when this node had all answers
 }
 
 func (a *API) serveReport(context.Context, ring.NodeID, []byte) ([]byte, error) {
@@ -62,10 +66,24 @@ func (a *API) askAll() overviewJSON {
 	doc := overviewJSON{Node: a.deps.Name, ID: a.deps.Self.String(), Epoch: epoch, Members: make([]memberReport, len(members))}
 	var asking sync.WaitGroup
 	for i, m := range members {
-		asking.Go(func() { doc.Members[i] = memberReport{described[i], a.ask(ctx, m)} })
+		asking.Go(func() {
+			sent := a.deps.Now()
+			said := a.ask(ctx, m)
+			doc.Members[i] = memberReport{described[i], said, clockOffset(said.Clock, sent, a.deps.Now())}
+		})
 	}
 	asking.Wait()
+	doc.Clock = a.deps.Now().UTC()
 	return doc
+}
+
+// clockOffset compares a clock that was read between sent and received with this node's. It returns only the part of the
+// difference that the round trip cannot explain, or nil if no clock was reported.
+func clockOffset(clock, sent, received time.Time) *float64 {
+	if clock.IsZero() {
+		return nil
+	}
+	return new((max(clock.Sub(received), 0) + min(clock.Sub(sent), 0)).Round(time.Millisecond).Seconds())
 }
 
 func (a *API) ask(ctx context.Context, m Member) report {
@@ -112,7 +130,7 @@ func (a *API) askAsClient(ctx context.Context, m Member) (said report, answered 
 // report returns this node's report.
 func (a *API) report() report {
 	required, warning := a.deps.Credentials()
-	said := report{Ready: new(true), Degraded: a.deps.Cluster.Degraded(), Version: a.deps.Version, Access: "open", Warning: warning}
+	said := report{Ready: new(true), Degraded: a.deps.Cluster.Degraded(), Version: a.deps.Version, Access: "open", Warning: warning, Clock: a.deps.Now().UTC()}
 	if required {
 		said.Access = "required"
 	}

@@ -94,3 +94,24 @@ func TestOverviewDoesNotWaitForASlowMember(t *testing.T) {
 		}
 	})
 }
+
+// The overview shows how far a member's clock is off. A member with an older program reports no clock.
+func TestOverviewComparesClocks(t *testing.T) {
+	w, other := newWorld(t, api.Options{}), newWorld(t, api.Options{})
+	w.Peers.Answer = func(ctx context.Context, endpoint string, body []byte) ([]byte, error) {
+		return other.handler.Handlers()[endpoint](ctx, apitest.Self, body)
+	}
+	for _, off := range []time.Duration{0, 365 * 24 * time.Hour, -1500 * time.Millisecond} {
+		other.clock = w.clock.Add(off)
+		doc := w.overview()
+		if n1, n2, n3 := doc.Members[0], doc.Members[1], doc.Members[2]; *n1.ClockOffset != 0 || *n2.ClockOffset != off.Seconds() || n3.ClockOffset != nil || !doc.Clock.Equal(w.clock) {
+			t.Errorf("n2 is off by %v: %+v", off, doc)
+		}
+	}
+	w.Peers.Answer = func(context.Context, string, []byte) ([]byte, error) {
+		return []byte(`{"ready":true,"access":"open"}`), nil
+	}
+	if n2 := w.overview().Members[1]; !*n2.Ready || n2.ClockOffset != nil {
+		t.Errorf("an older program: %+v", n2)
+	}
+}

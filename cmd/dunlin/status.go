@@ -40,6 +40,8 @@ type clusterStatus struct {
 	Reason   string                `json:"reason,omitempty"` // why it is not ready
 	NotAlive []string              `json:"not_alive"`        // names of members
 	Members  []client.MemberReport `json:"members"`
+	// ClockOffset is that of this machine, as client.MemberReport has it for a member.
+	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
 
 	// With --watch.
 	Time      *time.Time        `json:"time,omitempty"`
@@ -74,11 +76,12 @@ func (c *statusCmd) look(ctx context.Context, cluster *client.Client) (clusterSt
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	st := clusterStatus{URL: withoutCredentials(cluster.Endpoints()[0]), NotAlive: []string{}}
+	sent := time.Now()
 	overview, err := cluster.Overview(ctx)
 	if err != nil {
 		return st, plain(err)
 	}
-	st.Members = overview.Members
+	st.Members, st.ClockOffset = overview.Members, ownClockOffset(overview.Clock, sent, time.Now())
 	for _, m := range st.Members {
 		if !m.Alive && isMember(m) {
 			st.NotAlive = append(st.NotAlive, m.Name)
@@ -125,7 +128,7 @@ func (st clusterStatus) table(w io.Writer) error {
 	if len(st.NotAlive) > 0 {
 		fmt.Fprintf(w, "not alive: %s\n", strings.Join(st.NotAlive, ", "))
 	}
-	for _, x := range st.notReady() {
+	for _, x := range slices.Concat(st.notReady(), st.wrongClocks()) {
 		fmt.Fprintln(w, x.text)
 	}
 	for _, m := range st.Members {

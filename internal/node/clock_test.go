@@ -1,12 +1,16 @@
 package node
 
 import (
+	"encoding/json"
 	"fmt"
 	"log/slog"
+	"math"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/vclock"
@@ -165,4 +169,32 @@ func (l *ledger) mustPut(n *Node, key, value string) {
 	if status, b := l.put(n, key, value, "?w=3"); status != 204 {
 		l.t.Fatalf("%s=%s: %d %s", key, value, status, b)
 	}
+}
+
+// A node whose clock is a year ahead shows in its metric, and in the overview of another node.
+func TestAClockThatIsOffShows(t *testing.T) {
+	t.Parallel()
+	const year = 365 * 24 * time.Hour
+	cfg, ahead := settings(t, 2), &skewed{}
+	ahead.set(year)
+	nodes := []*Node{startAt(t, cfg[0], &skewed{}), startAt(t, cfg[1], ahead)}
+	ready(t, nodes...)
+	aboutAYear := func(seconds float64) bool { return math.Abs(seconds-year.Seconds()) < 3600 }
+	_, page := do(t, "GET", "http://"+nodes[1].Addr().String()+"/metrics", nil)
+	var clock float64
+	_, value, _ := strings.Cut(string(page), "\ndunlin_clock_seconds ")
+	if _, err := fmt.Sscan(value, &clock); err != nil || !aboutAYear(clock-float64(time.Now().Unix())) {
+		t.Errorf("the metric is %f, %v", clock, err)
+	}
+	wait(t, "n1 sees that n2 is a year ahead", func() error {
+		_, b := do(t, "GET", "http://"+nodes[0].Addr().String()+"/cluster/overview", nil)
+		var doc client.Overview
+		if err := json.Unmarshal(b, &doc); err != nil {
+			return err
+		}
+		if offset := doc.Members[1].ClockOffset; offset == nil || !aboutAYear(*offset) || doc.Clock.IsZero() {
+			return fmt.Errorf("%s", b)
+		}
+		return nil
+	})
 }

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/dunlindb/dunlin/internal/cluster"
@@ -59,4 +61,10 @@ func registerLinks(r *prometheus.Registry, t *transport.Transport) {
 		Namespace: "dunlin", Subsystem: "cluster", Name: "weak_links",
 		Help: "Nodes that are connected without encryption, although this node has a secret, or that use the secret of --secret-accept.",
 	}, func() float64 { return float64(t.WeakLinks()) }))
+}
+
+// registerClock publishes the node's wall clock. Prometheus can compare it with the time of the scrape.
+func registerClock(r *prometheus.Registry, now func() time.Time) {
+	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "dunlin_clock_seconds", Help: "This node's wall clock, in seconds since 1970."},
+		func() float64 { return float64(now().UnixMilli()) / 1000 }))
 }

@@ -336,6 +336,7 @@ func (n *Node) joinProtocols() (err error) {
 	if now == nil {
 		now = time.Now
 	}
+	registerClock(n.registry, now)
 	stamp := func() vclock.Stamp { return hlc.Next(now().UnixMilli()) }
 	n.buckets, err = buckets.New(buckets.Deps{
 		Self: n.self(), Store: meta{n.store}, Peers: n.transport, Alive: n.livePeers, Holding: n.store.Buckets, Log: n.log, Stamp: stamp,

@@ -1,0 +1,111 @@
+# Tests of docs/dunlin-rules.yml. Run: promtool test rules .ci/alerts.yml
+rule_files: [../docs/dunlin-rules.yml]
+tests:
+  - name: a healthy cluster fires nothing
+    interval: 1m
+    input_series:
+      - {series: 'up{job="dunlin",instance="n1"}', values: 1x30}
+      - {series: 'dunlin_cluster_ready{instance="n1"}', values: 1x30}
+      - {series: 'dunlin_cluster_members{instance="n1"}', values: 3x30}
+      - {series: 'dunlin_cluster_members_alive{instance="n1"}', values: 3x30}
+      - {series: 'dunlin_clock_seconds{instance="n1"}', values: 0.3+60x30}
+      - {series: 'dunlin_http_requests_total{instance="n1",route="/batch",code="200"}', values: 0+60x30}
+      - {series: 'dunlin_http_batch_operations_total{instance="n1",op="put",code="204"}', values: 0+6000x30}
+      - {series: 'dunlin_http_batch_operations_total{instance="n1",op="get",code="404"}', values: 0+6000x30}
+      - {series: 'dunlin_http_batch_operations_total{instance="n1",op="put",code="503"}', values: 0+6x30}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 30m, exp_samples: []}
+
+  - name: one node of three is down, which is a ticket
+    interval: 1m
+    input_series:
+      - {series: 'up{job="dunlin",instance="n1"}', values: 1x30}
+      - {series: 'up{job="dunlin",instance="n2"}', values: 1x10 0x20}
+      - {series: 'dunlin_cluster_ready{instance="n1"}', values: 1x30}
+      - {series: 'dunlin_cluster_ready{instance="n2"}', values: 1x10 stale}
+      - {series: 'dunlin_cluster_members{instance="n1"}', values: 3x30}
+      - {series: 'dunlin_cluster_members_alive{instance="n1"}', values: 3x10 2x20}
+    promql_expr_test:
+      - expr: &firing count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="DunlinNodeDown",severity="ticket"}', value: 1}]
+
+  - name: two nodes of three are down
+    interval: 1m
+    input_series:
+      - {series: 'dunlin_cluster_ready{instance="n1"}', values: 1x30}
+      - {series: 'dunlin_cluster_members{instance="n1"}', values: 3x30}
+      - {series: 'dunlin_cluster_members_alive{instance="n1"}', values: 3x10 1x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="DunlinQuorumAtRisk",severity="page"}', value: 1}]
+
+  - name: all nodes are down, so none of their series is left
+    interval: 1m
+    input_series:
+      - {series: 'up{job="dunlin",instance="n1"}', values: 1x10 0x20}
+      - {series: 'up{job="dunlin",instance="n2"}', values: 1x10 0x20}
+      - {series: 'dunlin_cluster_ready{instance="n1"}', values: 1x10 stale}
+      - {series: 'dunlin_cluster_ready{instance="n2"}', values: 1x10 stale}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 13m
+        exp_samples:
+          - {labels: '{alertname="DunlinClusterDown",severity="page"}', value: 1}
+          - {labels: '{alertname="DunlinNodeDown",severity="ticket"}', value: 2}
+
+  - name: all nodes run, and none is ready
+    interval: 1m
+    input_series:
+      - {series: 'dunlin_cluster_ready{instance="n1"}', values: 0x30}
+      - {series: 'dunlin_cluster_ready{instance="n2"}', values: 0x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="DunlinClusterDown",severity="page"}', value: 1}
+          - {labels: '{alertname="DunlinNotReady",severity="ticket"}', value: 2}
+
+  - name: single requests fail
+    interval: 1m
+    input_series:
+      - {series: 'dunlin_cluster_ready{instance="n1"}', values: 1x30}
+      - {series: 'dunlin_http_requests_total{instance="n1",route="/kv/{bucket}/{key}",code="204"}', values: 0+950x30}
+      - {series: 'dunlin_http_requests_total{instance="n1",route="/kv/{bucket}/{key}",code="503"}', values: 0+50x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="DunlinRequestsFail",severity="page"}', value: 1}]
+
+  - name: lines of batches fail, and each batch is answered with 200
+    interval: 1m
+    input_series:
+      - {series: 'dunlin_cluster_ready{instance="n1"}', values: 1x30}
+      - {series: 'dunlin_http_requests_total{instance="n1",route="/batch",code="200"}', values: 0+60x30}
+      - {series: 'dunlin_http_batch_operations_total{instance="n1",op="put",code="204"}', values: 0+950x30}
+      - {series: 'dunlin_http_batch_operations_total{instance="n1",op="put",code="503"}', values: 0+50x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="DunlinBatchLinesFail",severity="page"}', value: 1}]
+
+  - name: clocks are off; n3 has one slow scrape, and n4 an older program without the metric
+    interval: 1m
+    input_series:
+      - {series: 'dunlin_cluster_ready{instance="n4"}', values: 1x30}
+      - {series: 'dunlin_clock_seconds{instance="n1"}', values: 31536000+60x30}
+      - {series: 'dunlin_clock_seconds{instance="n2"}', values: -5+60x30}
+      - {series: 'dunlin_clock_seconds{instance="n3"}', values: 0+60x14 908 960+60x14}
+    alert_rule_test:
+      - alertname: DunlinClockOff
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {instance: n1, severity: ticket}
+            exp_annotations:
+              summary: The clock of n1 differs from that of Prometheus by 365d 0h 0m 0s
+              action: &action Synchronize the clock, such as by NTP. If this fires for all nodes, check the clock of Prometheus.
+          - exp_labels: {instance: n2, severity: ticket}
+            exp_annotations:
+              summary: The clock of n2 differs from that of Prometheus by 5s
+              action: *action
