@@ -9,6 +9,7 @@ import (
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 // mergePatch is the media type of RFC 7396.
@@ -104,6 +105,8 @@ func changeRefusal(err error) *web.Problem {
 		return web.NewProblem(http.StatusUnprocessableEntity, "overflow", err.Error())
 	case errors.Is(err, crdt.ErrWrongType):
 		return web.NewProblem(http.StatusConflict, "wrong-type", err.Error())
+	case errors.Is(err, vclock.ErrClock) && !errors.As(err, new(*kv.ConflictError)): // no context can shorten the clock of a typed key
+		return web.NewProblem(http.StatusConflict, "clock-too-long", err.Error()+"; leave the key idle for some minutes while all members are up, or use another key")
 	}
 	return nil
 }

@@ -218,6 +218,17 @@ func TestBadChangesAreRefused(t *testing.T) {
 	}
 }
 
+func TestRefusalsOfChangesGiveNoAdviceThatDoesNotApply(t *testing.T) {
+	w := newTypedWorld(t)
+	if p := problemOf(t, w.want(400, "POST", "/kv/counter/k?add=x", "", headerIdempotency, "one")); strings.Contains(p.Detail, "earlier") {
+		t.Errorf("a malformed change: %s", p.Detail)
+	}
+	w.kv.err = vclock.ErrClock
+	if p := problemOf(t, w.want(409, "POST", "/kv/counter/k?add=1", "")); strings.Contains(p.Detail, headerContext) {
+		t.Errorf("a full clock: %s", p.Detail)
+	}
+}
+
 func TestChangesInABatch(t *testing.T) {
 	w := newTypedWorld(t)
 	cases := []struct {

@@ -214,7 +214,7 @@ func (a *api) write(ctx context.Context, wr write) (shown, *web.Problem) {
 		return a.show(res, wr.session), nil
 	}
 	p := a.writeFailure(err)
-	if p.Outcome == coordinator.None && wr.IdempotencyKey != "" && !errors.Is(err, vclock.ErrIDReused) {
+	if p.Outcome == coordinator.None && wr.IdempotencyKey != "" && p.Status != http.StatusBadRequest && !errors.Is(err, vclock.ErrIDReused) {
 		p.Detail += "; nothing was stored by this attempt, which says nothing about an earlier one with the same Idempotency-Key"
 	}
 	return shown{}, p

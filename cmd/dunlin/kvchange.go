@@ -107,7 +107,7 @@ func (c *kvPatch) Run(ctx context.Context, s *streams) error {
 	}
 	var patch json.RawMessage
 	if err := json.Unmarshal([]byte(strings.TrimPrefix(string(text), "\ufeff")), &patch); err != nil {
-		return fmt.Errorf(`the patch is not JSON in UTF-8: %w; write one such as '{"eggs":6}'`, err)
+		return fmt.Errorf(`the patch is not JSON: %w; write one such as '{"eggs":6}'`, err)
 	}
 	return c.run(ctx, s, func(ctx context.Context, b *client.Bucket, opt client.Write) (*client.Written, error) {
 		return b.Patch(ctx, c.Key, patch, opt)
