@@ -128,7 +128,7 @@ func (m Minter) Mint(cur Record, w Write) (Minted, error) {
 		Expiry: w.Expiry, Deleted: w.Deleted, ID: w.ID,
 	})
 	next.Object = next.Purge(m.Now-m.Limits.Window.Milliseconds(), m.Limits.Retired)
-	if err := m.Limits.check(cur.Object, next.Object); err != nil {
+	if err := m.Limits.of(w).check(cur.Object, next.Object); err != nil {
 		return Minted{}, m.nameExpired(err, next.Object)
 	}
 	return Minted{Record: next, Dot: dot}, nil
@@ -286,6 +286,15 @@ func (m Minter) retire(cur Object, c Context, replaced func(Sibling) bool, stamp
 func insert(siblings []Sibling, s Sibling) []Sibling {
 	i, _ := slices.BinarySearchFunc(siblings, s.Dot, func(t Sibling, d Dot) int { return t.Dot.Compare(d) })
 	return slices.Insert(siblings, i, s)
+}
+
+// of returns the limits of one write. A delete has twice the room in the version vector: a full vector that is never pruned can
+// only go with its key.
+func (l Limits) of(w Write) Limits {
+	if w.Deleted {
+		l.Clock = max(l.Clock, 2*l.Clock) // the product may overflow
+	}
+	return l
 }
 
 // check refuses a write that grows the key past a limit. One that shrinks it, such as a client that reconciles

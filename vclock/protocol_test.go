@@ -207,6 +207,9 @@ func TestClockIsNeverPrunedByMergeOrMint(t *testing.T) {
 	if _, err := m.Mint(a.rec, Write{Context: a.read()}); !errors.Is(err, ErrClock) {
 		t.Fatalf("past the cap a client's write is refused, got %v", err)
 	}
+	if _, err := m.Mint(a.rec, Write{Context: a.read(), Deleted: true}); err != nil {
+		t.Fatalf("a key at the cap cannot be deleted: %v", err)
+	}
 	c := newReplica(2, a.births)
 	c.put("x", Context{})
 	if b.absorb(c.rec.Object); len(b.rec.Context) != 41 {
