@@ -53,7 +53,9 @@ func (a *api) show(res kv.Result, session *clientSession) shown {
 }
 
 var (
-	noCache = []string{"no-cache"}
+	noCache  = []string{"no-cache"}
+	byAccept = []string{"Accept"}
+	inBytes  = []string{"bytes"}
 	// A value is anybody's: a browser must not run it as a page of this server.
 	sandboxed = []string{"default-src 'none'; sandbox"}
 )
@@ -151,7 +153,7 @@ func (s shown) write(w http.ResponseWriter, r *http.Request, status int) {
 	s.headers(h)
 	s.validators(h, f)
 	h["Content-Security-Policy"] = sandboxed
-	h.Set("Vary", "Accept")
+	h["Vary"] = byAccept
 	switch f {
 	case asObject:
 		h.Set("Content-Type", objectType)

@@ -38,6 +38,7 @@ func (a *api) get(w http.ResponseWriter, r *http.Request, q web.Query) *web.Prob
 	if p != nil {
 		return p
 	}
+	w.Header()["Vary"] = byAccept
 	f := s.form(r)
 	if !s.Found() { // conditions do not matter then (RFC 9110, 13.2.1)
 		s.headers(w.Header())
@@ -66,6 +67,9 @@ func (a *api) get(w http.ResponseWriter, r *http.Request, q web.Query) *web.Prob
 		s.validators(w.Header(), f)
 		w.WriteHeader(http.StatusNotModified)
 		return nil
+	}
+	if plain {
+		w.Header()["Accept-Ranges"] = inBytes
 	}
 	if plain && wantsRange(r) {
 		s.valueHeaders(w.Header())
@@ -97,7 +101,7 @@ func (a *api) seesPrimaries(t target) bool {
 
 func absent(s shown) *web.Problem {
 	if s.Context.IsZero() {
-		return web.NewProblem(http.StatusNotFound, "absent", "the key was never written")
+		return web.NewProblem(http.StatusNotFound, "absent", "the key has no value")
 	}
 	return web.NewProblem(http.StatusNotFound, "absent", "the key was deleted, or has expired")
 }

@@ -31,3 +31,15 @@ func TestRangesAtTheEdges(t *testing.T) {
 		}
 	}
 }
+
+func TestAValueSaysHowItCanBeRead(t *testing.T) {
+	w := newWorld(t, Options{})
+	w.put("/kv/b/k", "v")
+	head := w.want(200, "HEAD", "/kv/b/k", "").Header()
+	if head.Get("Accept-Ranges") != "bytes" || head.Get("Vary") != "Accept" {
+		t.Errorf("HEAD: %v", head)
+	}
+	if h := w.want(304, "GET", "/kv/b/k", "", "If-None-Match", head.Get("ETag")).Header(); h.Get("Vary") != "Accept" {
+		t.Errorf("304: %v", h)
+	}
+}
