@@ -1,5 +1,5 @@
-// Package api is Dunlin's HTTP interface: keys and values, batches, bucket properties, the cluster's state, health
-// and metrics. The table in routes.go lists all routes.
+// Package api is Dunlin's HTTP interface. The table in routes.go lists all routes. This package checks credentials, admits requests,
+// and answers those about keys. Its part admin answers operators, server accepts connections, and web has what they share.
 //
 // The package turns a client's request into a request of package kv, and the result or error into an answer. It checks
 // every parameter before anything is changed. A setting that the request leaves open is the bucket's, else the node's. Every error
@@ -9,7 +9,7 @@
 //
 // Invariants: a request that is refused with a 4xx has changed nothing; every answer is produced here, errors as
 // application/problem+json, also where net/http cannot read a request; clients can make a node hold at
-// most MaxInFlight requests of MaxValue bytes and MaxConns connections.
+// most MaxInFlight requests of MaxValue bytes, and maxHeldByNode bytes of results that they have not read.
 //
 // Goroutines: those of one request, a batch's or a listing's workers, which the handler waits for.
 package api
