@@ -11,6 +11,10 @@ import (
 	"github.com/dunlindb/dunlin/vclock"
 )
 
+// mergeSiblings is the advice for a key that is full. Such a key may read as 404.
+const mergeSiblings = "deleted values count, and those that expired within the last hour. Read the key, merge its values, and write " +
+	"the result with the Dunlin-Context of that read, which a 404 has, too; or overwrite them by a PUT with replace=true"
+
 // The refusals of a write that were decided before anything was stored.
 var refusals = []struct {
 	err    error
@@ -20,12 +24,11 @@ var refusals = []struct {
 }{
 	{vclock.ErrIDReused, http.StatusUnprocessableEntity, "idempotency-key-reused",
 		"give every request an Idempotency-Key of its own, and repeat a request unchanged"},
-	{vclock.ErrSiblings, http.StatusConflict, "too-many-siblings",
-		"read the key, reconcile its siblings, and write the result with the Dunlin-Context of that read"},
-	{vclock.ErrBytes, http.StatusConflict, "siblings-too-large",
-		"read the key, reconcile its siblings, and write the result with the Dunlin-Context of that read"},
+	{vclock.ErrSiblings, http.StatusConflict, "too-many-siblings", mergeSiblings},
+	{vclock.ErrBytes, http.StatusConflict, "siblings-too-large", mergeSiblings},
 	{vclock.ErrClock, http.StatusConflict, "clock-too-long",
-		"read the key and write with the Dunlin-Context of that read, through few nodes"},
+		"stop writing the key for some minutes while all members are up, and the nodes shorten it. " +
+			"If the value has a ttl or more than 1 MiB, delete the key instead, and write it again when its tombstone is gone"},
 	{vclock.ErrStampAhead, http.StatusServiceUnavailable, "stamp-ahead",
 		"a node's clock ran far ahead when the present value was written; check the clocks of all nodes, " +
 			"or delete the key with the bucket set to conflict=siblings"},

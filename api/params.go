@@ -159,9 +159,8 @@ func (a *api) durable(q web.Query, w int) (int, *web.Problem) {
 	if a.opt.Durability == Fsync {
 		return q.Number("dw", w, 0, w)
 	}
-	dw, p := q.Number("dw", 0, 0, w)
-	if p == nil && dw > 0 {
-		p = web.BadParameter("dw", "dw above 0: this node runs with durability os and fsyncs no write; leave dw out")
+	if _, p := q.Number("dw", 0, 0, 0); p != nil {
+		return 0, web.BadParameter("dw", "dw can only be 0: this node runs with durability os and fsyncs no write; leave dw out")
 	}
-	return dw, p
+	return 0, nil
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/json"
 	"os"
 	"reflect"
@@ -80,7 +81,7 @@ func TestRoutesRefuseUnknownParameters(t *testing.T) {
 			}
 			continue
 		}
-		if p := problemOf(t, res); p.Status != 400 || p.Parameter != "nope" || !strings.HasSuffix(p.Detail, "takes "+strings.Join(rt.params, ", ")) {
+		if p := problemOf(t, res); p.Status != 400 || p.Parameter != "nope" || !strings.HasSuffix(p.Detail, "takes "+cmp.Or(strings.Join(rt.params, ", "), "none")) {
 			t.Errorf("%s %s: %+v", rt.method, rt.path, p)
 		}
 	}

@@ -101,7 +101,7 @@ func (a *API) repairAt(ctx context.Context, q web.Query, request repairRequest) 
 		members := a.deps.Cluster.Members()
 		i := slices.IndexFunc(members, func(m Member) bool { return m.Name == node })
 		if i < 0 {
-			return answer, web.BadParameter("node", "no node is called "+web.Shorten(node))
+			return answer, web.BadParameter("node", "no node is called "+web.Shorten(node)+"; /cluster/members lists the names")
 		}
 		ctx, cancel := context.WithTimeout(ctx, repairTimeout)
 		defer cancel()

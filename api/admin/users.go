@@ -186,7 +186,7 @@ func (a *API) userFailure(err error) *web.Problem {
 	case errors.Is(err, access.ErrNoUser), errors.Is(err, access.ErrNoToken):
 		return web.NewProblem(http.StatusNotFound, "absent", err.Error())
 	case errors.Is(err, access.ErrExists):
-		return web.NewProblem(http.StatusConflict, "user-exists", err.Error())
+		return web.NewProblem(http.StatusConflict, "user-exists", err.Error()+"; choose another name, or change that user's rights")
 	case errors.Is(err, access.ErrTooMany):
 		return web.NewProblem(http.StatusConflict, "too-many-users", err.Error())
 	}

@@ -64,5 +64,5 @@ func (t Timeouts) bodyFailure(w http.ResponseWriter, err error) *Problem {
 }
 
 func tooLarge(limit int) *Problem {
-	return NewProblem(http.StatusRequestEntityTooLarge, "too-large", fmt.Sprintf("a body may have up to %d bytes here; for values the nodes' setting --max-value says so", limit))
+	return NewProblem(http.StatusRequestEntityTooLarge, "too-large", fmt.Sprintf("a body may have up to %d bytes here; the nodes' --max-value sets the limit for values", limit))
 }

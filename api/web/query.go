@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -56,7 +57,7 @@ func ParseQuery(raw string, allowed []string) (Query, *Problem) {
 		}
 		if !slices.Contains(allowed, name) {
 			return nil, BadParameter(Shorten(given), fmt.Sprintf("unknown parameter %q; this request takes %s",
-				Shorten(given), strings.Join(allowed, ", ")))
+				Shorten(given), cmp.Or(strings.Join(allowed, ", "), "none")))
 		}
 		if _, twice := q.Get(name); twice {
 			return nil, BadParameter(name, "parameter "+name+" is given twice")
