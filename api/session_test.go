@@ -382,7 +382,7 @@ func TestManyCookiesGoInSmallAnswers(t *testing.T) {
 }
 
 // Whatever a session has seen, its part of the header leaves room for the context and the rest within 4 KiB.
-func TestASessionTakesLessThanHalfOfTheHeader(t *testing.T) {
+func TestASessionTakesAThirdOfTheHeader(t *testing.T) {
 	const stamp = vclock.Stamp(1) << 57
 	for _, late := range []int{1, 2, session.OnlyHints} {
 		for _, count := range []int{1, 8, 15, 31, 100} {
@@ -397,7 +397,7 @@ func TestASessionTakesLessThanHalfOfTheHeader(t *testing.T) {
 				}
 				h := http.Header{}
 				s.answer(h, read)
-				if size, fields := headerSize(h); size > 1800 || fields > 20 {
+				if size, fields := headerSize(h); size > 1400 || fields > 20 {
 					t.Errorf("late %d, %d siblings, by header %t: %d bytes in %d fields", late, count, byHeader, size, fields)
 				}
 			}
