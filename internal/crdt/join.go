@@ -51,7 +51,7 @@ func join(states []state) state {
 
 // union merges two sorted lists into a new one. Of two items that compare equal, combine updates the first by the second.
 func union[T any](a, b []T, compare func(x, y *T) int, combine func(x, y *T)) []T {
-	out := make([]T, 0, max(len(a), len(b))+min(len(a), len(b))/4)
+	out := make([]T, 0, max(len(a), len(b))+min(len(a), len(b), 64)) // most items are in both
 	for len(a) > 0 && len(b) > 0 {
 		switch c := compare(&a[0], &b[0]); {
 		case c < 0:
