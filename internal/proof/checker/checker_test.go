@@ -47,6 +47,12 @@ func (o Operation) at(from, to int) *Operation {
 
 var strict = Operation{Strict: true}
 
+var typed = Operation{Strict: true, Typed: true}
+
+func removal(value string) Operation {
+	return Operation{Strict: true, Typed: true, Blind: true, Only: value}
+}
+
 func over(values ...string) Operation { return Operation{Strict: true, Sure: values} }
 
 func with(o Operation, is Outcome) Operation { o.Outcome = is; return o }
@@ -86,6 +92,12 @@ var cases = map[string]struct {
 	"not seen by a strict delete":   {[]*Operation{put("a", 1, 2, strict), del(3, 4, Operation{Blind: true, Strict: true})}, []string{"a"}, CameBack},
 	"written after a blind delete":  {[]*Operation{del(1, 2, Operation{Blind: true}), put("a", 3, 4, strict)}, nil, Lost},
 	"before a delete that may hang": {[]*Operation{del(1, 2, Operation{Blind: true, Outcome: Unknown}), put("a", 3, 4, strict)}, nil, ""},
+	"removed by name":               {[]*Operation{put("a", 1, 2, typed), del(3, 4, removal("a"))}, nil, ""},
+	"lost with another name":        {[]*Operation{put("a", 1, 2, typed), del(3, 4, removal("b"))}, nil, Lost},
+	"kept beside a removal":         {[]*Operation{put("a", 1, 2, typed), del(3, 4, removal("b"))}, []string{"a"}, ""},
+	"back after its removal":        {[]*Operation{put("a", 1, 2, typed), del(3, 4, removal("a"))}, []string{"a"}, CameBack},
+	"back by another attempt":       {[]*Operation{put("a", 1, 2, Operation{Typed: true, Strict: true, Attempts: 2}), del(3, 4, removal("a"))}, []string{"a"}, ""},
+	"back in its session":           {[]*Operation{put("a", 1, 2, Operation{Typed: true, Session: 1}), del(3, 4, Operation{Typed: true, Blind: true, Session: 1})}, []string{"a"}, CameBack},
 	"twice":                         {[]*Operation{put("a", 1, 2, strict)}, []string{"a", "a"}, Twice},
 	"twice in a read":               {[]*Operation{put("a", 1, 2, strict), get(3, 4, "a", "a")}, []string{"a"}, Twice},
 	"unread":                        {[]*Operation{put("a", 1, 2, strict), get(3, 4)}, []string{"a"}, Unread},

@@ -15,5 +15,6 @@
 //   - A read in a session sees what the session has written and read, or says that it may not.
 //   - A dot names one value for ever.
 //   - In a bucket with the lww policy one value wins, and none that is older than another one for certain.
+//   - A counter, set or document holds each change once. A removal takes what its read must see, and nothing that came later.
 //   - In the end all replicas of a key are equal, no hint is left, and no tombstone where those are reaped.
 package checker

@@ -18,6 +18,7 @@ type Final struct {
 type FinalKey struct {
 	Values   []string  `json:"values,omitempty"`  // names of the live siblings
 	Dots     []string  `json:"dots,omitempty"`    // of Values, in their order, where known
+	Empty    bool      `json:"empty,omitempty"`   // a counter, set or document that is there, and holds no name
 	Unknown  bool      `json:"unknown,omitempty"` // it could not be read: Values says nothing
 	Replicas []Replica `json:"replicas,omitempty"`
 }

@@ -17,7 +17,7 @@ const (
 	Vanished      Rule = "vanished"       // a value that was read is gone and nothing covered it
 	Invented      Rule = "invented"       // a value was read that nobody wrote
 	NotNone       Rule = "not none"       // a write that was said to have stored nothing was read
-	Twice         Rule = "twice"          // one write became two siblings
+	Twice         Rule = "twice"          // one write became two siblings, or was counted twice
 	CameBack      Rule = "came back"      // an overwritten or deleted value is there in the end
 	Beside        Rule = "beside"         // a value was shown beside the write that replaced it
 	Unread        Rule = "unread"         // a strict read missed an acknowledged strict write
@@ -187,7 +187,7 @@ func (k *keyHistory) shown(r *Operation, opt Options) (out []Violation) {
 		case p.Outcome == None:
 			out = append(out, k.bad(NotNone, "a put that was said to have stored nothing was read: %v by %v", p, r))
 		case slices.Contains(r.Got[:i], v):
-			out = append(out, k.bad(Twice, "one put became two siblings: %v in %v", p, r))
+			out = append(out, k.bad(Twice, "one put is there twice: %v in %v", p, r))
 		}
 	}
 	if k.lww && len(r.Got) > 1 && !opt.Lossy { // the bucket's policy may be lost, too
@@ -379,7 +379,7 @@ func (k *keyHistory) certainRead(r *Operation) (out []Violation) {
 func (k *keyHistory) maySupersede(p, reader *Operation) bool {
 	could := func(w *Operation) bool { return w.Outcome != None && (reader == nil || w.Start <= reader.End) } // in virtual time, much is at once
 	return slices.ContainsFunc(k.kills[p.Value], could) || slices.ContainsFunc(k.blinds, func(w *Operation) bool {
-		return could(w) && (w.Outcome != Acked || p.Start < w.End)
+		return could(w) && w.aimsAt(p) && (w.Outcome != Acked || p.Start < w.End)
 	})
 }
 
@@ -395,7 +395,7 @@ func (k *keyHistory) superseded(p, reader *Operation) *Operation {
 		}
 	}
 	for _, w := range k.blinds {
-		if seen(w) && w.Strict && p.Strict && p.Outcome == Acked && !k.mayBeLost(p, w) && p.End < w.Start {
+		if seen(w) && w.aimsAt(p) && w.mustFind(p) && p.Outcome == Acked && !k.mayBeLost(p, w) {
 			return w
 		}
 	}

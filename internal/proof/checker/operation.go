@@ -46,6 +46,11 @@ type Operation struct {
 	W       int      `json:"w,omitempty"`       // how many replicas a write asked for, at least
 	Context string   `json:"context,omitempty"` // the token that was sent
 
+	// Typed: the key is a counter, a set or a document. A put adds its Value, and every delete is blind.
+	Typed  bool   `json:"typed,omitempty"`
+	Only   string `json:"only,omitempty"`   // the one value that a typed delete removes; empty: all
+	Hedged bool   `json:"hedged,omitempty"` // a typed write that was sent to two nodes at once
+
 	Outcome    Outcome       `json:"outcome"`
 	Start      time.Duration `json:"start"`
 	End        time.Duration `json:"end"`
@@ -61,8 +66,20 @@ type Operation struct {
 
 func (o *Operation) String() string {
 	return fmt.Sprintf("%s %s %q via %s (%v..%v, %s, sure %q, maybe %q, got %q, strict %v, blind %v)",
-		o.Kind, o.name(), o.Value, o.Node, o.Start.Round(time.Millisecond), o.End.Round(time.Millisecond), o.Outcome,
+		o.Kind, o.name(), o.Value+o.Only, o.Node, o.Start.Round(time.Millisecond), o.End.Round(time.Millisecond), o.Outcome,
 		o.Sure, o.Maybe, o.Got, o.Strict, o.Blind)
+}
+
+// aimsAt reports whether a blind delete removes the value of a put, if it sees it.
+func (o *Operation) aimsAt(p *Operation) bool { return o.Only == "" || o.Only == p.Value }
+
+// mustFind reports whether the read before a blind delete must show all that an acknowledged put has left, unless disks were lost.
+// Each attempt of a typed put may add its value, and one that was not acknowledged may appear at any time.
+func (o *Operation) mustFind(p *Operation) bool {
+	if p.End >= o.Start || p.Typed && (p.Attempts > 1 || p.Hedged) {
+		return false
+	}
+	return o.Strict && p.Strict || o.Typed && o.Session > 0 && o.Session == p.Session
 }
 
 // dotOf is the dot under which a read showed a value; empty: it did not, or nobody knows.

@@ -62,6 +62,7 @@ func (s *story) run(t *testing.T, d *datadriven.TestData) string {
 		"cut": s.cut, "heal": s.healed, "crash": s.crash, "stop": s.stop, "start": s.start, "wait": s.wait, "clock": s.clock,
 		"bucket": s.bucket, "hints": s.hints, "join": s.join, "wipe": s.wipe, "lose": s.lose, "change": s.change, "rivals": s.rivals,
 		"through": s.through, "roles": s.readRoles, "left": s.left, "force": s.force,
+		"add": s.add, "patch": s.patch, "restarts": s.restarts, "size": s.size,
 	}
 	f := commands[d.Cmd]
 	if f == nil {
@@ -149,6 +150,9 @@ func (s *story) send(d *datadriven.TestData, method, letter, body string) (*http
 	query := "?" + letter + "=" + arg(d, letter, "2") + "&timeout=2s&sloppy=" + arg(d, "sloppy", "true")
 	if ttl := arg(d, "ttl", ""); ttl != "" {
 		query += "&ttl=" + ttl
+	}
+	if by := arg(d, "by", ""); by != "" {
+		query += "&add=" + by
 	}
 	m := s.roles[arg(d, "at", "p1")]
 	if m == nil {
@@ -389,6 +393,9 @@ func (s *story) bucket(d *datadriven.TestData) (string, error) {
 	body := fmt.Sprintf(`{"conflict":%q}`, arg(d, "conflict", ""))
 	if n := arg(d, "n", ""); n != "" {
 		body = `{"n":` + n + `}`
+	}
+	if t := arg(d, "type", ""); t != "" {
+		body = `{"type":"` + t + `"}`
 	}
 	_, err := call(s.w.observer, "PUT", s.roles[arg(d, "at", "p1")].url()+"/buckets/b?timeout=20s", body)
 	time.Sleep(5 * time.Second)

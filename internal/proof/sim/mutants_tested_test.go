@@ -191,6 +191,9 @@ var tested = proofs{
 		"damaged-wait", "two who gained a partition and lost something wait for each other",
 		"antientropy/exchange.go", "&& (base || !x.fromGainer(pt)) {", "&& (PLANTED || base || !x.fromGainer(pt)) {",
 	}, "antientropy TestTwoJoinersAndASecondChange"}, {mutant{
+		"change-of-old-round", "a change takes what was read in an earlier reap round",
+		"internal/replica/update.go", "if u.Round < round {", "if u.Round < round && !PLANTED {",
+	}, "coordinator TestAChangeReadsAgainAfterAReapRound"}, {mutant{
 		"round-ignored", "objects read in an earlier reap round are taken",
 		"internal/storage/batch.go", "if o.write == nil && o.update == nil && !o.remove && !o.move && o.opt.Round < round {", "if o.write == nil && o.update == nil && !o.remove && !o.move && o.opt.Round < round && !PLANTED {",
 	}, "internal/storage TestStaleRoundIsRefusedAtomically"}, {mutant{

@@ -24,6 +24,7 @@ type Plan struct {
 	Least     bool          // requests for one replica
 	Retries   bool
 	LWW       bool
+	Typed     bool // further clients change counters, sets and documents
 	OS        bool // durability "os": a crash loses what was not synced lately
 	Reap      time.Duration
 	NetFaults netFaults
@@ -56,10 +57,10 @@ func (p *Plan) changing() bool { return len(p.Changes) > 0 }
 func (p Plan) String() string {
 	w := p.NetFaults
 	text := fmt.Sprintf("seed %d: %d nodes, %d zones, %d partitions, %v of faults (%s; one every %v, at most %d at once), "+
-		"%d clients, %d keys, once %d %%, pause %v, values to %d, strict r=%d w=%d, least %v, retries %v, lww %v, os %v, reap after %v, "+
+		"%d clients, %d keys, once %d %%, pause %v, values to %d, strict r=%d w=%d, least %v, retries %v, lww %v, typed %v, os %v, reap after %v, "+
 		"hints to %d bytes, delay %v..%v, spikes %.3f, loss %.2f, duplicates %.2f, fsync to %v, skew to %v, addresses change %v, churn %d %%, patience %v",
 		p.Seed, p.Nodes, p.Zones, p.Parts, p.Length, strings.Join(p.Faults, " "), p.Gap, p.AtOnce,
-		p.Clients, p.Keys, p.Once, p.Pause, p.Size, p.R, p.W, p.Least, p.Retries, p.LWW, p.OS, p.Reap,
+		p.Clients, p.Keys, p.Once, p.Pause, p.Size, p.R, p.W, p.Least, p.Retries, p.LWW, p.Typed, p.OS, p.Reap,
 		p.HintBytes, w.least, w.most, w.spike, w.loss, w.duplicate, p.Fsync, p.Skew, p.Move, p.Churn, p.Patience)
 	if p.changing() {
 		text += fmt.Sprintf(", changes of the members (%s; one every %v, by %d at once, %d spare nodes, at most %d lost, w at least %d)",
@@ -165,8 +166,12 @@ func Draw(seed uint64) Plan {
 	p.drawBelated()
 	p.drawNewcomer()
 	p.drawSituations()
+	p.Typed = rand.New(rand.NewPCG(seed, typedStream)).IntN(100) < 40 && !p.OS // a power cut may take a bucket's type
 	return p
 }
+
+// typedStream draws Plan.Typed.
+const typedStream = 1 << 20
 
 // rareStream makes the draws of drawRare. With this number the older of testdata/seeds.txt draw nothing more.
 const rareStream = 328

@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -215,19 +216,29 @@ func (w *world) workloadOptions() workload.Options {
 	if p.LWW {
 		o.LWW = bucketLWW
 	}
+	if p.Typed {
+		o.TypedClients = min(p.Clients, 3)
+	}
 	for _, m := range w.members {
 		o.Nodes = append(o.Nodes, workload.Node{Name: m.name, URL: m.url, Out: func() bool { return !m.is(serving) }})
 	}
 	return o
 }
 
-// makeBuckets sets the policy of the bucket that needs one.
+// makeBuckets sets the properties of the buckets that need some.
 func (w *world) makeBuckets() error {
-	if !w.plan.LWW {
-		return nil
+	buckets := w.workloadOptions().Buckets()
+	for _, name := range slices.Sorted(maps.Keys(buckets)) {
+		if err := w.makeBucket(name, buckets[name]); err != nil {
+			return err
+		}
 	}
+	return nil
+}
+
+func (w *world) makeBucket(name, properties string) error {
 	return w.until(readyLimit, "a bucket that all nodes know", func() error {
-		req, err := http.NewRequest("PUT", w.members[0].url()+"/buckets/"+bucketLWW, strings.NewReader(`{"conflict":"lww"}`))
+		req, err := http.NewRequest("PUT", w.members[0].url()+"/buckets/"+name, strings.NewReader(properties))
 		if err != nil {
 			return err
 		}

@@ -130,21 +130,30 @@ func (r *run) found(ctx context.Context) error {
 	if err := r.allReady(ctx); err != nil {
 		return fmt.Errorf("at the start: %w", err)
 	}
-	var err error
+	for name, properties := range r.workload().Buckets() {
+		if err := r.makeBucket(ctx, name, properties); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *run) makeBucket(ctx context.Context, name, properties string) (err error) {
 	for end := time.Now().Add(readyLimit); time.Now().Before(end); { // 202: some have not heard of it
-		if _, err = r.ask(ctx, http.MethodPut, r.members[0].URL("/buckets/"+bucketLWW), `{"conflict":"lww"}`); err == nil {
+		if _, err = r.ask(ctx, http.MethodPut, r.members[0].URL("/buckets/"+name), properties); err == nil {
 			return nil
 		}
 		if !pause(ctx, pollPause) {
 			return ctx.Err()
 		}
 	}
-	return fmt.Errorf("a bucket: %w", err)
+	return fmt.Errorf("bucket %s: %w", name, err)
 }
 
 func (r *run) workload() workload.Options {
 	return workload.Options{
-		Nodes: r.reachable(), Clients: r.opt.Clients, Keys: keys, Bucket: bucket, LWW: bucketLWW, Seed: r.opt.Seed,
+		Nodes: r.reachable(), Clients: r.opt.Clients, TypedClients: (r.opt.Clients + 2) / 3,
+		Keys: keys, Bucket: bucket, LWW: bucketLWW, Seed: r.opt.Seed,
 		N: replicas, StrictR: r.r, StrictW: r.w, Least: true, ValueSize: 2000, Once: 10, MaxOnce: 2000, Wear: 200, Sessions: true,
 		Pause: 5 * time.Millisecond, Timeout: 2 * time.Second,
 		Client: func(int) *http.Client { return r.client(4 * time.Second) },

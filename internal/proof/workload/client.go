@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -205,7 +206,7 @@ func (c *client) get(p place) (seen, bool) {
 	o.End = c.Since()
 	if err == nil && (a.status == 200 || a.status == 300 || a.status == 404) {
 		o.Outcome, o.Answer, o.Degraded = checker.Acked, a.header.Get("Dunlin-Context"), a.header.Get("Dunlin-Degraded") != ""
-		if o.Got, o.Dots, err = a.live(); err != nil {
+		if o.Got, o.Dots, err = a.live(c.opt.typeOf(p.bucket)); err != nil {
 			c.history.Breach(p.name(), fmt.Sprintf("an unreadable answer to %v: %v", o, err))
 		}
 	}
@@ -260,7 +261,7 @@ func (c *client) write(p place, o *checker.Operation, q request) string {
 	o.Session = c.number()
 	o.Start = c.Since()
 	o.Outcome = checker.None
-	for o.Attempts == 0 || o.Attempts < 4 && q.idempotency != "" && o.Outcome != checker.Acked {
+	for o.Attempts == 0 || o.Attempts < cmp.Or(q.attempts, 4) && q.idempotency != "" && o.Outcome != checker.Acked {
 		o.Attempts++
 		a, err := c.sendWrite(q, o)
 		switch is := a.outcome(err); is {
@@ -272,10 +273,16 @@ func (c *client) write(p place, o *checker.Operation, q request) string {
 		if err == nil && a.status >= 400 {
 			c.count(fmt.Sprintf("status %d", a.status))
 		}
+		if err == nil && o.Typed && a.blamesClient() {
+			c.history.Breach(p.name(), fmt.Sprintf("%s %s was refused: %d %s", q.method, q.path, a.status, a.body))
+		}
 	}
 	o.End = c.Since()
 	c.history.Record(o)
 	what := string(o.Kind)
+	if o.Typed {
+		what = "typed " + what
+	}
 	if q.idempotency != "" {
 		what += " idempotent"
 	}
@@ -293,8 +300,7 @@ func (c *client) again(l late) {
 		o.Outcome, o.End = a.outcome(err), c.Since()
 		c.history.Record(&o)
 	}
-	tooFew := strings.Contains(a.body, `"parameter":"w"`) || strings.Contains(a.body, `"parameter":"r"`) // members are left
-	if err == nil && a.status >= 400 && a.status < 500 && a.status != http.StatusConflict && !tooFew {
+	if err == nil && a.blamesClient() && a.status != http.StatusConflict {
 		c.history.Breach("", fmt.Sprintf("a repeated %s %s (%s) was refused: %d %s", q.method, q.path, q.idempotency, a.status, a.body))
 	}
 	c.count("repeats")

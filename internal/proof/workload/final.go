@@ -48,7 +48,7 @@ func (c *Workload) Conclude(client *http.Client) {
 		if live[bucket] == nil {
 			live[bucket] = map[string]bool{}
 		}
-		if len(k.Values) > 0 {
+		if len(k.Values) > 0 || k.Empty {
 			live[bucket][key] = true
 		}
 	}
@@ -115,7 +115,8 @@ func (c *Workload) concludeNow(client *http.Client, base, bucket, key string) (c
 		readErr = fmt.Errorf("cannot be read from all: %w", refusal(a))
 	}
 	if readErr == nil {
-		k.Values, k.Dots, readErr = a.live()
+		k.Values, k.Dots, readErr = a.live(c.opt.typeOf(bucket))
+		k.Empty = a.status == http.StatusOK && len(k.Values) == 0
 	}
 	return k, errors.Join(err, readErr)
 }

@@ -16,7 +16,8 @@ type request struct {
 	method, path, body, token, idempotency string
 	session                                string // what its client has seen; empty: it has no session
 
-	twice bool // to two nodes at the same time
+	twice    bool // to two nodes at the same time
+	attempts int  // at most, if it has an Idempotency-Key; 0: four
 }
 
 type answer struct {
@@ -71,8 +72,18 @@ func (a answer) outcome(err error) checker.Outcome {
 	return checker.Unknown
 }
 
-// live returns the names of the values in an answer to a read, and their dots.
-func (a answer) live() (names, dots []string, err error) {
+// blamesClient reports whether the answer is a 4xx, other than for a quorum that is larger than the members that are left.
+func (a answer) blamesClient() bool {
+	tooFew := strings.Contains(a.body, `"parameter":"w"`) || strings.Contains(a.body, `"parameter":"r"`)
+	return a.status >= 400 && a.status < 500 && !tooFew
+}
+
+// live returns the names of the values in an answer to a read, and their dots. t is the type of the bucket, if it has one.
+func (a answer) live(t string) (names, dots []string, err error) {
+	if t != "" {
+		names, err = a.names(t)
+		return names, nil, err
+	}
 	switch a.status {
 	case http.StatusOK:
 		return []string{checker.Name(a.body)}, []string{a.header.Get("Dunlin-Dot")}, nil

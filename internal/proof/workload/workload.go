@@ -32,12 +32,14 @@ type Options struct {
 	Nodes   []Node
 	Client  func(id int) *http.Client // for the client of a number, which closes its idle connections in the end
 	Clients int
-	Keys    int // of each bucket
-	Bucket  string
-	LWW     string        // another bucket, in which the last writer wins; empty: none
-	Pause   time.Duration // between two operations of a client, on average
-	Timeout time.Duration // of a request, as a parameter
-	N       int           // replicas of a key
+	// TypedClients are further clients, who change counters, sets and documents in buckets of their own. At most Clients.
+	TypedClients int
+	Keys         int // of each bucket
+	Bucket       string
+	LWW          string        // another bucket, in which the last writer wins; empty: none
+	Pause        time.Duration // between two operations of a client, on average
+	Timeout      time.Duration // of a request, as a parameter
+	N            int           // replicas of a key
 	// StrictR and StrictW are the quorums of strict requests, together more than N.
 	StrictR, StrictW int
 	// Words: strict requests name their quorums in words, which mean another number when a bucket gets another number of
@@ -79,6 +81,7 @@ type Workload struct {
 	counts     map[string]int // operations by what came of them
 	once       []place        // the keys that were written once
 	slots      []slot         // the other keys
+	typed      []slot         // the keys of typed clients; uses counts a key's names
 	guests     []place        // the keys of guests
 	tried      int            // names for them
 	guestUses  int
@@ -95,21 +98,32 @@ type slot struct{ generation, uses int }
 func Start(opt Options, history *checker.History) *Workload {
 	ctx, stop := context.WithCancel(context.Background())
 	c := &Workload{opt: opt, history: history, begin: time.Now(), stop: stop, idempotent: map[string]int{}, counts: map[string]int{}, slots: make([]slot, opt.Keys)}
+	if opt.TypedClients > 0 {
+		c.typed = make([]slot, len(typeNames)*typedKeys)
+	}
 	for id := range opt.Clients {
-		one := &client{Workload: c, id: id, rnd: rand.New(rand.NewPCG(opt.Seed, uint64(id))), memory: map[string]seen{}, http: opt.Client(id)}
-		if opt.Sessions && id%2 == 1 {
-			one.session = "new"
-		}
-		c.wg.Go(func() {
-			defer one.http.CloseIdleConnections()
-			for ctx.Err() == nil {
-				one.step()
-				one.rest(ctx)
-				c.wait(ctx)
-			}
-		})
+		c.start(ctx, id, uint64(id), (*client).step)
+	}
+	for id := range opt.TypedClients {
+		c.start(ctx, id, 1<<40+uint64(id), (*client).typedStep)
 	}
 	return c
+}
+
+// start runs a client, which draws its choices from a stream of the seed, until ctx ends.
+func (c *Workload) start(ctx context.Context, id int, stream uint64, step func(*client)) {
+	one := &client{Workload: c, id: id, rnd: rand.New(rand.NewPCG(c.opt.Seed, stream)), memory: map[string]seen{}, http: c.opt.Client(id)}
+	if c.opt.Sessions && id%2 == 1 {
+		one.session = "new"
+	}
+	c.wg.Go(func() {
+		defer one.http.CloseIdleConnections()
+		for ctx.Err() == nil {
+			step(one)
+			one.rest(ctx)
+			c.wait(ctx)
+		}
+	})
 }
 
 // Finish stops the clients when each has done its present operation.
@@ -207,7 +221,7 @@ func (c *Workload) Places() (out [][2]string) {
 	for _, p := range slices.Concat(c.once, c.guests) {
 		out = append(out, [2]string{p.bucket, p.key})
 	}
-	return out
+	return append(out, c.typedPlaces()...)
 }
 
 func keyName(i, generation int) string {
@@ -222,7 +236,7 @@ func (o Options) nodes() []Node {
 	return slices.DeleteFunc(slices.Clone(o.Nodes), func(n Node) bool { return n.Out != nil && n.Out() })
 }
 
-// buckets lists all buckets that the workload uses.
+// buckets lists the buckets of plain values.
 func (o Options) buckets() []string {
 	if o.LWW == "" {
 		return []string{o.Bucket}

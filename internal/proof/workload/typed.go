@@ -1,0 +1,162 @@
+package workload
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/dunlindb/dunlin/internal/proof/checker"
+)
+
+// Typed clients use counters, sets and documents as sets of names, each of which is added once. So the checker judges them by the
+// rules of siblings. A set holds the names, and a document has them as fields of a few inner objects. The n-th name of a counter is
+// an increment of 4^n, so a digit of the count tells how often that increment was counted.
+const (
+	typedKeys     = 3  // of each type, at a time
+	namesOfKey    = 26 // then a new key takes its place: 4^26 is within a counter's range
+	typedAttempts = 3  // of one request, so that a digit cannot overflow
+)
+
+var typeNames = []string{"counter", "set", "document"}
+
+// Buckets returns the JSON properties of the buckets that must have some before the workload starts, by bucket.
+func (o Options) Buckets() map[string]string {
+	out := map[string]string{}
+	if o.LWW != "" {
+		out[o.LWW] = `{"conflict":"lww"}`
+	}
+	if o.TypedClients > 0 {
+		for _, t := range typeNames {
+			out[o.Bucket+"-"+t] = `{"type":"` + t + `"}`
+		}
+	}
+	return out
+}
+
+// typeOf returns the type of a bucket's values, or "".
+func (o Options) typeOf(bucket string) string {
+	if t, ok := strings.CutPrefix(bucket, o.Bucket+"-"); ok && slices.Contains(typeNames, t) {
+		return t
+	}
+	return ""
+}
+
+// typedSlot returns the present key of a slot, and how many names it has given out. With add, that includes a new one.
+func (c *Workload) typedSlot(t string, i int, add bool) (key string, names int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := &c.typed[slices.Index(typeNames, t)*typedKeys+i]
+	if add {
+		if s.uses == namesOfKey {
+			s.generation, s.uses = s.generation+1, 0
+		}
+		s.uses++
+	}
+	return keyName(i, s.generation), s.uses
+}
+
+// typedPlaces names the typed keys that were used. The caller holds c.mu.
+func (c *Workload) typedPlaces() (out [][2]string) {
+	for i, s := range c.typed {
+		for generation := range s.generation + 1 {
+			out = append(out, [2]string{c.opt.Bucket + "-" + typeNames[i/typedKeys], keyName(i%typedKeys, generation)})
+		}
+	}
+	return out
+}
+
+// typedStep is one operation of a typed client.
+func (c *client) typedStep() {
+	t, i, x := typeNames[c.rnd.IntN(len(typeNames))], c.rnd.IntN(typedKeys), c.rnd.IntN(100)
+	adds := x < 45
+	key, names := c.typedSlot(t, i, adds)
+	p := place{bucket: c.opt.Bucket + "-" + t, key: key, strict: c.rnd.IntN(2) == 0}
+	switch {
+	case adds:
+		c.addName(p, t, names-1)
+	case x < 60 && t != "counter" && names > 0:
+		n := c.rnd.IntN(names)
+		c.change(p, &checker.Operation{Kind: checker.Delete, Blind: true, Only: nameOf(n)}, changeOf(t, n, false))
+	case x >= 60 && x < 68 && i == 0: // few keys, since a delete excuses much
+		c.change(p, &checker.Operation{Kind: checker.Delete, Blind: true}, request{method: "DELETE"})
+	case x >= 68 && x < 76 && len(c.late) > 0:
+		if l := c.late[c.rnd.IntN(len(c.late))]; c.Since()-l.at < lateFor {
+			c.again(l)
+		}
+	default:
+		c.get(p)
+	}
+}
+
+// addName adds a key's n-th name.
+func (c *client) addName(p place, t string, n int) {
+	o, q := &checker.Operation{Kind: checker.Put, Value: nameOf(n)}, changeOf(t, n, true)
+	if !c.opt.NoRetries && c.rnd.IntN(3) > 0 {
+		q.idempotency, q.twice = p.name()+"/"+o.Value, c.rnd.IntN(4) == 0
+	}
+	q = c.change(p, o, q)
+	if q.idempotency != "" && o.Outcome == checker.Acked && p.strict { // only then must a repetition find the receipt
+		q.twice = false
+		if c.late = append(c.late, late{request: q, at: c.Since(), of: o}); len(c.late) > maxLate {
+			c.late = slices.Delete(c.late, 0, maxLate/4)
+		}
+	}
+}
+
+// change sends a typed write, whose path holds only further parameters, and returns it as it was sent.
+func (c *client) change(p place, o *checker.Operation, q request) request {
+	query, w := c.query(p, "w")
+	q.path, q.attempts = p.path()+query+q.path, typedAttempts
+	if q.twice {
+		q.attempts = 1
+	}
+	o.W, o.Typed, o.Hedged = w, true, q.twice
+	c.write(p, o, q)
+	return q
+}
+
+func nameOf(n int) string { return "n" + strconv.Itoa(n) }
+
+// changeOf returns the request that adds or removes the n-th name.
+func changeOf(t string, n int, add bool) request {
+	switch {
+	case t == "counter":
+		return request{method: "POST", path: fmt.Sprintf("&add=%d", int64(1)<<(2*n))}
+	case t == "set" && add:
+		return request{method: "POST", body: fmt.Sprintf(`{"add":[%q]}`, nameOf(n))}
+	case t == "set":
+		return request{method: "POST", body: fmt.Sprintf(`{"remove":[%q]}`, nameOf(n))}
+	case add:
+		return request{method: "PATCH", body: fmt.Sprintf(`{"group%d":{%q:true}}`, n%3, nameOf(n))}
+	}
+	return request{method: "PATCH", body: fmt.Sprintf(`{"group%d":{%q:null}}`, n%3, nameOf(n))}
+}
+
+// names returns the names in the answer to a read of a typed key. A name that a counter has counted twice is there twice.
+func (a answer) names(t string) (names []string, err error) {
+	switch {
+	case a.status == http.StatusNotFound:
+		return nil, nil
+	case a.status != http.StatusOK:
+		return nil, fmt.Errorf("a %s has siblings: %s", t, a.body)
+	case t == "set":
+		err = json.Unmarshal([]byte(a.body), &names)
+	case t == "counter":
+		var count uint64
+		err = json.Unmarshal([]byte(a.body), &count)
+		for n := 0; count > 0; n, count = n+1, count/4 {
+			names = append(names, slices.Repeat([]string{nameOf(n)}, int(count%4))...)
+		}
+	default:
+		var groups map[string]map[string]bool
+		err = json.Unmarshal([]byte(a.body), &groups)
+		for _, group := range slices.Sorted(maps.Keys(groups)) {
+			names = append(names, slices.Sorted(maps.Keys(groups[group]))...)
+		}
+	}
+	return names, err
+}
