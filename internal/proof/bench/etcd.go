@@ -91,27 +91,25 @@ func (c *etcdConn) Do(op *loadgen.Op) loadgen.Answer {
 		b = append(b, `"}`...)
 	}
 	c.body = b
+	a, err := c.post(path)
+	out := answerOf(a, err)
+	if out.Class == loadgen.OK && op.Kind == loadgen.Get {
+		return c.found(out, a.Body)
+	}
+	return out
+}
+
+// post sends c.body.
+func (c *etcdConn) post(path string) (loadgen.HTTPAnswer, error) {
 	r := append(c.request[:0], "POST "...)
 	r = append(r, path...)
 	r = append(r, " HTTP/1.1\r\nHost: "...)
 	r = append(r, c.host...)
 	r = append(r, "\r\nContent-Type: application/json\r\nContent-Length: "...)
-	r = strconv.AppendInt(r, int64(len(b)), 10)
+	r = strconv.AppendInt(r, int64(len(c.body)), 10)
 	r = append(r, "\r\n\r\n"...)
-	c.request = append(r, b...)
-	a, err := c.http.Do(c.request)
-	if err != nil {
-		return loadgen.Lost(err)
-	}
-	out := loadgen.Answer{Reason: strconv.Itoa(a.Status), Close: a.Close}
-	if a.Status != 200 {
-		out.Class, out.Detail = loadgen.Failed, string(a.Body[:min(len(a.Body), 300)])
-		return out
-	}
-	if op.Kind == loadgen.Get {
-		return c.found(out, a.Body)
-	}
-	return out
+	c.request = append(r, c.body...)
+	return c.http.Do(c.request)
 }
 
 // found sets the value of a read from the gateway's JSON. The whole need not

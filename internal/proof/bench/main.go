@@ -123,7 +123,7 @@ func parse(args []string, w io.Writer) (settings, error) {
 	case s.Rounds < 1:
 		return s, fmt.Errorf("--rounds: %d is less than 1", s.Rounds)
 	case several || s.asked != "" && (s.Rate <= 0 || s.only != "" || s.from != "" && s.asked != "growth"):
-		return s, errors.New("--healing, --join, --profile, --growth, --frozen, --overload, --worn, --staleness: need a --rate, and are not for each other, --servers or (but --growth) --from")
+		return s, errors.New("--healing, --join, --profile, --growth, --frozen, --overload, --worn, --staleness, --counters: need a --rate, and are not for each other, --servers or (but --growth) --from")
 	case s.Flood < time.Second:
 		return s, fmt.Errorf("--flood: %v is less than a second", s.Flood)
 	case s.Window < time.Second:
@@ -207,6 +207,7 @@ var modes = []mode{
 	{"overload", "what happens when clients want twice what Dunlin can do", alone(measureOverload)},
 	{"worn", "what clients of Dunlin feel after many overwrites and a restart", alone(measureWorn)},
 	{"staleness", "how often reads of Dunlin miss a write, beside what the cluster predicts", alone(measureStaleness)},
+	{"counters", "what increments of many keys and of one cost Dunlin, beside its PUT and etcd's transactions", alone(measureCounters)},
 }
 
 // mode is what is asked for.
