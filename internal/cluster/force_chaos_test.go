@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -19,6 +20,7 @@ import (
 // forced removal, all who were left have it on their disks for good. In the end all members can have the layout changed, unless two sides were
 // forced apart.
 func TestNoOrderOfForcedRemovalsDividesThoseWhoAreLeft(t *testing.T) {
+	tier.Heavy(t)
 	used, seeds := 0, uint64(24)
 	if testing.Short() { // for the race detector
 		seeds = 6
