@@ -15,6 +15,7 @@ type Change struct {
 	Replace map[NodeID]Member // by the old member's id: a new one that takes over exactly its slots
 	Update  []Member          // members whose weight or zone changes; id and name are the present ones
 	BucketN map[string]int    // replicas of buckets; 0 means the layout's N again
+	Strong  []string          // buckets that become strong
 	Lineage [16]byte          // random: a majority is given up; zero: none is
 }
 
@@ -34,6 +35,7 @@ func (l Layout) Next(c Change) (Layout, error) {
 	if err := next.changeBucketN(c.BucketN); err != nil {
 		return Layout{}, err
 	}
+	next.addStrong(c.Strong)
 	e := newEdit(l.Members)
 	e.updates = len(c.Update) > 0
 	if err := e.apply(l, c); err != nil {
@@ -60,8 +62,8 @@ func (l Layout) Next(c Change) (Layout, error) {
 }
 
 // Back returns the layout of the epoch after l, with the members, the primaries and the buckets' numbers of replicas of
-// an older layout of the same cluster: l's change is taken back, and what it moved goes where it was. Removed ids and
-// lineages are l's, and so is which buckets have partitions of their own. Errors wrap ErrInvalid and name the field.
+// an older layout of the same cluster: l's change is taken back, and what it moved goes where it was. Removed ids,
+// lineages and strong buckets are l's, and so is which buckets have partitions of their own. Errors wrap ErrInvalid and name the field.
 func (l Layout) Back(to Layout) (Layout, error) {
 	if err := l.Validate(); err != nil {
 		return Layout{}, err

@@ -13,11 +13,13 @@ const (
 	layoutV1 = 1 // members only
 	layoutV2 = 2 // and the table of primaries and Removed
 	layoutV3 = 3 // and Buckets and Lineages, for which version 2 has empty places
+	layoutV4 = 4 // and Strong
 )
 
 const (
 	layoutV1Fields = 7
 	layoutV2Fields = 11
+	layoutV4Fields = 12
 	memberFields   = 4
 	bucketNFields  = 2
 )
@@ -28,6 +30,8 @@ const MaxLayout = 3 << 19
 // version is the lowest that can say what is set.
 func (l Layout) version() uint64 {
 	switch {
+	case len(l.Strong) > 0:
+		return layoutV4
 	case len(l.Buckets) > 0 || len(l.Lineages) > 0:
 		return layoutV3
 	case len(l.Primaries) > 0 || len(l.Removed) > 0:
@@ -36,16 +40,24 @@ func (l Layout) version() uint64 {
 	return layoutV1
 }
 
+// layoutFields returns the number of fields that a version has.
+func layoutFields(version uint64) int {
+	switch version {
+	case layoutV1:
+		return layoutV1Fields
+	case layoutV2, layoutV3:
+		return layoutV2Fields
+	}
+	return layoutV4Fields
+}
+
 // Encode returns the canonical encoding of a valid layout: two layouts that differ only in the order of members, or
 // of removed ids, encode alike.
 func (l Layout) Encode() []byte {
 	e := wire.NewEncoder()
 	defer e.Free()
-	version, fields := l.version(), layoutV1Fields
-	if version > layoutV1 {
-		fields = layoutV2Fields
-	}
-	e.Array(fields)
+	version := l.version()
+	e.Array(layoutFields(version))
 	e.Uint(version)
 	e.Uint(l.Epoch)
 	e.String(l.Cluster)
@@ -63,6 +75,12 @@ func (l Layout) Encode() []byte {
 	}
 	if version > layoutV1 {
 		l.encodeV2(e, members, version)
+	}
+	if version >= layoutV4 {
+		e.Array(len(l.Strong))
+		for _, bucket := range l.Strong {
+			e.String(bucket)
+		}
 	}
 	return e.Copy()
 }
@@ -105,9 +123,9 @@ func DecodeLayout(b []byte) (Layout, error) {
 	version := d.Uint()
 	switch {
 	case d.Err() != nil:
-	case version < layoutV1 || version > layoutV3:
+	case version < layoutV1 || version > layoutV4:
 		d.Fail("unknown layout version")
-	case version == layoutV1 && fields != layoutV1Fields, version > layoutV1 && fields != layoutV2Fields:
+	case fields != layoutFields(version):
 		d.Fail("a layout with another number of fields than its version has")
 	}
 	l.Epoch = d.Uint()
@@ -118,6 +136,11 @@ func DecodeLayout(b []byte) (Layout, error) {
 	l.Members = decodeMembers(d)
 	if version > layoutV1 {
 		l.decodeV2(d, version)
+	}
+	if version >= layoutV4 {
+		for n := d.Array(MaxStrong); n > 0 && d.Err() == nil; n-- {
+			l.Strong = append(l.Strong, d.String(MaxBucketName))
+		}
 	}
 	if d.Err() == nil && version != l.version() {
 		d.Fail("a layout of a version of which it has nothing")

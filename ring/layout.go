@@ -13,9 +13,10 @@ const (
 	MaxN          = 16    // replicas of a key
 	MaxMembers    = 256
 	MaxWeight     = 1000
-	MaxName       = 128 // bytes of a cluster, member or zone name
-	MaxBucketN    = 32  // buckets with a number of replicas of their own: each costs memory for every partition
-	MaxBucketName = 255 // bytes
+	MaxName       = 128  // bytes of a cluster, member or zone name
+	MaxBucketN    = 32   // buckets with a number of replicas of their own: each costs memory for every partition
+	MaxBucketName = 255  // bytes
+	MaxStrong     = 1024 // strong buckets
 	MaxRemoved    = 4096
 	MaxLineages   = 64
 	// MaxNumbered bounds the numbers of partitions: see Ring.Partitions.
@@ -61,6 +62,8 @@ type Layout struct {
 	Lineages [][16]byte
 	// Removed holds the ids that may never be a member again.
 	Removed []NodeID
+	// Strong names the buckets whose keys are linearizable, in ascending order. No later layout takes a name out.
+	Strong []string
 }
 
 // Validate returns nil, or an error that wraps ErrInvalid and names the field.
@@ -87,6 +90,9 @@ func (l Layout) Validate() error {
 		return err
 	}
 	if err := l.checkBuckets(); err != nil {
+		return err
+	}
+	if err := l.checkStrong(); err != nil {
 		return err
 	}
 	if n := len(l.Lineages); n > MaxLineages {
@@ -151,9 +157,16 @@ func (l Layout) checkBuckets() error {
 	return nil
 }
 
+func checkBucketName(field, name string) error {
+	if len(name) < 1 || len(name) > MaxBucketName || strings.IndexByte(name, 0) >= 0 {
+		return invalid(field, "a bucket name of %d bytes, want 1 to %d and none 0", len(name), MaxBucketName)
+	}
+	return nil
+}
+
 func checkBucketN(field string, b BucketN) error {
-	if len(b.Bucket) < 1 || len(b.Bucket) > MaxBucketName || strings.IndexByte(b.Bucket, 0) >= 0 {
-		return invalid(field, "a bucket name of %d bytes, want 1 to %d and none 0", len(b.Bucket), MaxBucketName)
+	if err := checkBucketName(field, b.Bucket); err != nil {
+		return err
 	}
 	if b.N < 1 || b.N > MaxN {
 		return invalid(field, "n of %q is %d, want 1 to %d", b.Bucket, b.N, MaxN)

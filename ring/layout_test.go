@@ -173,6 +173,9 @@ func TestMaxLayout(t *testing.T) {
 	for _, id := range manyIDs(MaxLineages) {
 		l.Lineages = append(l.Lineages, id)
 	}
+	for i := range MaxStrong {
+		l.Strong = append(l.Strong, fmt.Sprintf("%0*d", MaxBucketName, i))
+	}
 	b := l.Encode()
 	if _, err := DecodeLayout(b); err != nil || len(b) > MaxLayout {
 		t.Errorf("%d bytes, at most %d (%v)", len(b), MaxLayout, err)
@@ -188,6 +191,7 @@ func TestGoldenLayout(t *testing.T) {
 		{"testdata/layout.v1.hex", "2c286992660c4040f830116380cab050", sampleLayout()},
 		{"testdata/layout.v2.hex", "4d719d91758a116d0f71f1f828333c83", withoutBuckets(fullLayout())},
 		{"testdata/layout.v3.hex", "4042c9d9073e29c5b2c066e65860c198", fullLayout()},
+		{"testdata/layout.v4.hex", "67d4efa5b799dd7117f0158329125f91", strongLayout()},
 	} {
 		file, err := os.ReadFile(c.file)
 		if err != nil {
@@ -259,7 +263,7 @@ func TestDecodeLayoutRefuses(t *testing.T) {
 		if _, err := DecodeLayout(append(good[:len(good):len(good)], 0)); !errors.Is(err, wire.ErrMalformed) {
 			t.Errorf("a byte left over: %v", err)
 		}
-		for _, version := range []byte{0, layoutV1, layoutV2, layoutV3, layoutV3 + 1} {
+		for _, version := range []byte{0, layoutV1, layoutV2, layoutV3, layoutV4, layoutV4 + 1} {
 			if version == good[1] {
 				continue
 			}
