@@ -115,7 +115,7 @@ func (q Query) Duration(name string, def, least, most time.Duration) (time.Durat
 	}
 	d, err := time.ParseDuration(s)
 	if err != nil || d < least || d > most {
-		return 0, BadParameter(name, fmt.Sprintf("%s=%q; use a duration from %s to %s, such as 500ms, 30s or 24h",
+		return 0, BadParameter(name, fmt.Sprintf("%s=%q; use a duration from %s to %s, with the unit ms, s, m or h",
 			name, Shorten(s), least, most))
 	}
 	return d, nil
