@@ -153,7 +153,7 @@ type record struct {
 func (r *record) fields(ttl *int64) []any {
 	return []any{
 		typeRecord, wire.Max(MaxName, &r.bucket), &r.Version.Stamp, &r.Version.Node,
-		wire.Max(8, &r.R), wire.Max(8, &r.W), &r.LastWriteWins, wire.Max(int(MaxTTL.Milliseconds()), ttl), &r.Session,
+		wire.Max(8, &r.R), wire.Max(8, &r.W), &r.LastWriteWins, wire.Max(MaxTTL.Milliseconds(), ttl), &r.Session,
 		wire.Max(16, (*string)(&r.Type)),
 	}
 }

@@ -97,7 +97,7 @@ func (s *state) checkAmount(c Change) error {
 		return nil
 	}
 	if n := s.count(); abs(n+c.amount) > max(MaxCount, abs(n)) {
-		return fmt.Errorf("%w: the counter is %d, and adding %d would take it beyond ±%d", ErrOverflow, n, c.amount, MaxCount)
+		return fmt.Errorf("%w: the counter is %d, and adding %d would take it beyond ±%d", ErrOverflow, n, c.amount, int64(MaxCount))
 	}
 	return nil
 }

@@ -79,7 +79,7 @@ func parseCount(text string) (int64, error) {
 	case errors.Is(err, strconv.ErrSyntax):
 		return 0, malformed("a counter takes a whole number, such as 5 or -2, not %.64q", text)
 	case err != nil || abs(n) > MaxCount:
-		return 0, fmt.Errorf("%w: %.64s is not within ±%d", ErrOverflow, text, MaxCount)
+		return 0, fmt.Errorf("%w: %.64s is not within ±%d", ErrOverflow, text, int64(MaxCount))
 	}
 	return n, nil
 }

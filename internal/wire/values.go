@@ -59,15 +59,15 @@ func UnmarshalFormats(b []byte, fields []any, earlier ...int) error {
 }
 
 // Max bounds a field that Unmarshal reads: a number, or the length of a string, of bytes or of a list.
-func Max(n int, field any) any { return bounded{n, field} }
+func Max[N int | int64](n N, field any) any { return bounded{int64(n), field} }
 
 type bounded struct {
-	max   int
+	max   int64
 	field any
 }
 
 // unpack returns the value of a field, and its bound, 0 if it has none of its own.
-func unpack(field any) (v reflect.Value, limit int) {
+func unpack(field any) (v reflect.Value, limit int64) {
 	if b, ok := field.(bounded); ok {
 		field, limit = b.field, b.max
 	}
@@ -107,7 +107,7 @@ func (d *Decoder) values(fields []any) {
 		v, limit := unpack(f)
 		start := d.at
 		if v.Type() == reflect.TypeFor[[]Message]() {
-			d.messages(limit)
+			d.messages(int(limit))
 		} else {
 			d.check(limit, maxDepth)
 		}
@@ -150,8 +150,8 @@ func (d *Decoder) messages(limit int) {
 const unbounded = -1 // but by the bytes that are left
 
 // check passes over one value, so that the library is given only lengths that are true and lists that are not deep.
-func (d *Decoder) check(limit, depth int) {
-	length := limit
+func (d *Decoder) check(limit int64, depth int) {
+	length := int(min(limit, math.MaxInt))
 	switch limit {
 	case 0:
 		length = defaultMax
