@@ -78,6 +78,7 @@ type exchange struct {
 	doubtful []int
 	parts    map[int]*part
 	wants    []want
+	fetched  int    // objects that the peer has shown it will answer at once
 	unread   []want // wants only if this node cannot read its own value
 	gives    []replica.Key
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// fetchKeys is how many objects one message moves at most: little at a time, so that no client waits long behind them.
+// fetchKeys is how many objects one message moves beside clients: few, so that no client waits long behind them.
 const fetchKeys = 32
 
 // want is a key of which the peer holds something else than this node.
@@ -88,7 +88,8 @@ func (x *exchange) flush(ctx context.Context) error {
 // second time, the peer is told this node's rounds, and catches up.
 func (x *exchange) fetch(ctx context.Context, wants []want, again bool) (stale []want, err error) {
 	for len(wants) > 0 {
-		asked := wants[:min(len(wants), fetchKeys)]
+		// The peer answers fewer objects if they are large or if it has clients, so the requests grow only with its answers.
+		asked := wants[:min(len(wants), max(fetchKeys, 2*x.fetched), x.s.courtesy.objects())]
 		m := objectsRequest{epoch: x.epoch(), kind: objectsFetch, limit: x.s.opt.batchBytes()}
 		for i := range asked {
 			m.fetch = append(m.fetch, replica.Cursor{Bucket: asked[i].key.Bucket, Key: asked[i].key.Key})
@@ -108,6 +109,9 @@ func (x *exchange) fetch(ctx context.Context, wants []want, again bool) (stale [
 		if n == 0 || n > len(asked) {
 			return nil, fmt.Errorf("%d objects asked, %d answered", len(asked), n)
 		}
+		if n < len(asked) || n > x.fetched {
+			x.fetched = n
+		}
 		refused, err := x.take(ctx, asked[:n], reply.found)
 		if err != nil {
 			return nil, err
@@ -120,8 +124,7 @@ func (x *exchange) fetch(ctx context.Context, wants []want, again bool) (stale [
 
 // take merges what was fetched.
 func (x *exchange) take(ctx context.Context, asked []want, got []found) (stale []want, err error) {
-	var objects []named
-	var of []*want
+	objects, of := make([]named, 0, len(got)), make([]*want, 0, len(got))
 	for i := range got {
 		w := &asked[i]
 		if got[i].state == foundTooLarge {

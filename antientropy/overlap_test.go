@@ -134,7 +134,7 @@ func TestFillingAnEmptyNodeIsEfficient(t *testing.T) {
 		for _, n := range count {
 			total += n
 		}
-		if count[EndpointLeaves] > 0 || total > keys/fetchKeys+2*keys/listKeys+100 || bytes > 350*keys {
+		if count[EndpointLeaves] > 0 || total > 2*keys/quietKeys+2*keys/listKeys+100 || bytes > 350*keys {
 			t.Errorf("%d messages, %v, %d bytes", total, count, bytes)
 		}
 	})

@@ -2,6 +2,7 @@ package antientropy
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 )
 
@@ -14,6 +15,9 @@ const (
 	longestPiece = time.Second
 	// gapPoll is how often such a moment is looked for.
 	gapPoll = 500 * time.Microsecond
+	// After quietFor without a request of a client, a piece may have quietKeys objects. Each piece costs a round trip and a sync.
+	quietFor  = 5 * time.Second
+	quietKeys = 512
 )
 
 // clientPriority lets what clients ask of this node go before what exchanges do here: reading objects and listing keys for a
@@ -27,6 +31,9 @@ type clientPriority struct {
 	begun uint64 // requests before the last piece
 	ended time.Time
 	took  time.Duration
+	asked time.Time // when a piece last noticed a request
+
+	quiet atomic.Bool // at the last piece, that was at least quietFor ago
 }
 
 func newClientPriority(load func() Load) *clientPriority {
@@ -42,6 +49,9 @@ func (c *clientPriority) turn(ctx context.Context) (done func(), err error) {
 	}
 	for {
 		now := c.load()
+		if now.Begun != c.begun || now.Under > 0 {
+			c.asked = time.Now()
+		}
 		pause := c.pause(now, time.Now())
 		if pause <= 0 {
 			c.begun = now.Begun
@@ -53,11 +63,20 @@ func (c *clientPriority) turn(ctx context.Context) (done func(), err error) {
 		}
 	}
 	began := time.Now()
+	c.quiet.Store(began.Sub(c.asked) >= quietFor)
 	return func() {
 		c.ended = time.Now()
 		c.took = min(c.ended.Sub(began), longestPiece)
 		<-c.busy
 	}, nil
+}
+
+// objects returns how many objects a piece may read or merge.
+func (c *clientPriority) objects() int {
+	if c.quiet.Load() {
+		return quietKeys
+	}
+	return fetchKeys
 }
 
 // pause is how long to wait until looking again; 0: it is the turn of the work.

@@ -88,6 +88,25 @@ func TestAPieceWaitsForAGap(t *testing.T) {
 	})
 }
 
+// Pieces are large only while no client has come for some time.
+func TestPiecesGrowWithoutClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var l fakeLoad
+		c := newClientPriority(l.now)
+		for _, step := range []struct {
+			requests uint64
+			wait     time.Duration
+			want     int
+		}{{0, 0, quietKeys}, {1, 0, fetchKeys}, {0, quietFor / 2, fetchKeys}, {0, quietFor / 2, quietKeys}, {1, time.Hour, fetchKeys}} {
+			l.begun.Add(step.requests)
+			time.Sleep(step.wait)
+			if piece(t, c, time.Millisecond); c.objects() != step.want {
+				t.Errorf("%+v: pieces of %d objects", step, c.objects())
+			}
+		}
+	})
+}
+
 // Who gives up waiting leaves the turn to others.
 func TestATurnIsGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -244,7 +244,7 @@ func (s *Syncer) serveFetch(ctx context.Context, e *ring.Epochs, from ring.NodeI
 	defer done()
 	var reply fetchReply
 	size := 0
-	for i, c := range m.fetch {
+	for i, c := range m.fetch[:min(len(m.fetch), s.courtesy.objects())] {
 		k := replica.Key{Partition: e.Partition(c.Bucket, c.Key), Bucket: c.Bucket, Key: c.Key}
 		if !s.shares(e, k.Partition, from) {
 			return nil, errNotOurs

@@ -39,7 +39,7 @@ func (c ownCopy) Get(k replica.Key) (replica.Copy, error) {
 // Merge implements antientropy.Replica and hinted.Receiver.
 func (c ownCopy) Merge(ctx context.Context, k replica.Key, o vclock.Object, opt replica.MergeOptions) error {
 	opt.Cold = true
-	_, err := c.Store.Merge(ctx, k, o.Clone(), opt)
+	_, err := c.Store.Merge(ctx, k, o, opt)
 	return err
 }
 
