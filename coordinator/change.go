@@ -86,7 +86,7 @@ func (s *putShell) readBeforeChange(ctx context.Context) (GetResult, error) {
 		Bucket: s.key.Bucket, Key: s.key.Key, R: s.req.R, Sloppy: s.req.Sloppy, Trace: s.req.Trace,
 		Seen: t.seen, Hears: t.hears, Anyway: lenient, noRepair: true,
 	}
-	s.req.Trace.add("look", s.c.deps.Self, "a change depends on what is there")
+	s.req.Trace.Add("look", s.c.deps.Self, "a change depends on what is there")
 	got, err := s.c.get(ctx, req)
 	q, failed := errors.AsType[*QuorumError](err)
 	if failed && lenient && q.Kind == Unavailable && q.Required > count(Quorum, q.N) {

@@ -158,7 +158,7 @@ func (c *Coordinator) read(ctx context.Context, e *ring.Epochs, req GetRequest) 
 		s.repair(merged, round)
 	}
 	if s.trace != nil {
-		s.trace.add("result", c.deps.Self, fmt.Sprintf("%d of %d heard", s.core.heard(), len(candidates)))
+		s.trace.Add("result", c.deps.Self, fmt.Sprintf("%d of %d heard", s.core.heard(), len(candidates)))
 	}
 	primaries, _, _ := s.core.count()
 	return GetResult{
@@ -248,7 +248,7 @@ func (s *getShell) take(a getAnswer) {
 	}
 	if a.err != nil {
 		f := classify(a.err)
-		s.trace.add("answer", s.core.replicas[a.replica].node, f.word+": "+f.detail)
+		s.trace.Add("answer", s.core.replicas[a.replica].node, f.word+": "+f.detail)
 		s.failed(a.replica, f)
 		return
 	}
@@ -330,7 +330,7 @@ func (s *getShell) fetch(ctx context.Context) {
 // hedge asks one more replica when those that were asked are slow.
 func (s *getShell) hedge(ctx context.Context) {
 	s.c.metrics.hedges.Inc()
-	s.trace.add("hedge", s.c.deps.Self, "a replica is slow")
+	s.trace.Add("hedge", s.c.deps.Self, "a replica is slow")
 	s.fetch(ctx)
 	if i := s.core.spare(); i >= 0 {
 		s.full = false // the slow one may be the one that has the object
@@ -345,7 +345,7 @@ func (s *getShell) call(ctx context.Context, i int, m readMessage) {
 	where := peer.LocalityOf(s.epochs, s.zone, to)
 	s.c.metrics.reads[where].Inc()
 	if s.trace != nil {
-		s.trace.add("ask", to, s.asking(m.mode, where, to))
+		s.trace.Add("ask", to, s.asking(m.mode, where, to))
 	}
 	start, limit := time.Now(), replicaTimeout
 	if deadline, ok := ctx.Deadline(); ok {

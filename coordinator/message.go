@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
@@ -349,7 +350,7 @@ func (r *putReply) encode() []byte {
 		e.String(string(q.Outcome))
 		e.String(clip(q.Reason))
 		encodeOutcomes(e, q.Replicas)
-		encodeTrace(e, r.trace)
+		peer.EncodeTrace(e, r.trace)
 		return e.Copy()
 	}
 	if r.late {
@@ -365,7 +366,7 @@ func (r *putReply) encode() []byte {
 	e.Bool(r.result.Repeated)
 	encodeOutcomes(e, nil) // only a failure tells them
 	r.result.Object.Encode(e)
-	encodeTrace(e, r.trace)
+	peer.EncodeTrace(e, r.trace)
 	if r.late {
 		e.Uint(uint64(r.result.Late))
 	}
@@ -386,7 +387,7 @@ func decodePutReply(b []byte) (r putReply, err error) {
 		r.result.Repeated = d.Bool()
 		decodeOutcomes(d)
 		r.result.Object = vclock.DecodeObject(d)
-		r.trace = decodeTrace(d)
+		r.trace = peer.DecodeTrace(d)
 		if r.late = n == 10; r.late {
 			r.result.Late = d.Count(ring.MaxN)
 		} else {
@@ -404,7 +405,7 @@ func decodePutReply(b []byte) (r putReply, err error) {
 		f.quorum.Outcome = Outcome(d.String(32))
 		f.quorum.Reason = d.String(maxText)
 		f.quorum.Replicas = decodeOutcomes(d)
-		r.trace = decodeTrace(d)
+		r.trace = peer.DecodeTrace(d)
 		r.failed = f
 	default:
 		d.Fail("neither a result nor a failure")

@@ -156,13 +156,13 @@ func (c *Coordinator) forward(ctx context.Context, e *ring.Epochs, to ring.NodeI
 		m.budget = uint64(max((left - left/20 - 2*time.Millisecond).Milliseconds(), 1))
 	}
 	c.metrics.forwards.Inc()
-	at := req.Trace.now()
-	req.Trace.add("forward", to, "")
+	at := req.Trace.Now()
+	req.Trace.Add("forward", to, "")
 	endpoint, body := m.forwarding(c.scope(e, req.Bucket, req.Key))
 	b, err := c.peers.CallWhileAlive(ctx, to, endpoint, body)
 	if err != nil {
 		f := classify(err)
-		req.Trace.add("answer", to, f.word+": "+f.detail)
+		req.Trace.Add("answer", to, f.word+": "+f.detail)
 		// A request that carries its client's id is the same wherever it is sent again.
 		if f.certain || f.word == wordDown && req.Write.ID.Client {
 			return PutResult{}, &attemptError{f}
@@ -179,7 +179,7 @@ func (c *Coordinator) forward(ctx context.Context, e *ring.Epochs, to ring.NodeI
 	if err != nil {
 		return PutResult{}, fmt.Errorf("reply of %s to a forwarded write: %w", c.name(e)(to), err)
 	}
-	req.Trace.join(at, reply.trace)
+	req.Trace.Join(at, reply.trace)
 	if reply.failed != nil {
 		return PutResult{}, reply.failed.err()
 	}

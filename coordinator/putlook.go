@@ -16,7 +16,7 @@ import (
 // make no second write, and a delete without a context deletes what it sees. done: no write is needed.
 func (s *putShell) lookFirst(ctx context.Context) (res PutResult, done bool, err error) {
 	req := &s.req
-	req.Trace.add("look", s.c.deps.Self, "the write depends on what is there")
+	req.Trace.Add("look", s.c.deps.Self, "the write depends on what is there")
 	got, begin, err := s.look(ctx)
 	if err != nil {
 		q, ok := errors.AsType[*QuorumError](err)

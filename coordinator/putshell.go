@@ -75,7 +75,7 @@ func (s *putShell) again(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
-	s.req.Trace.add("send", from, "again, since the layout has changed")
+	s.req.Trace.Add("send", from, "again, since the layout has changed")
 	old := s.op
 	s.op = next
 	old.release()
@@ -250,7 +250,7 @@ func (s *putShell) traceMint(target ring.NodeID, a Applied) {
 	if a.Existing {
 		detail = "the same request had been applied before"
 	}
-	s.req.Trace.add("mint", s.c.deps.Self, detail)
+	s.req.Trace.Add("mint", s.c.deps.Self, detail)
 }
 
 func (s *putShell) name(id ring.NodeID) string { return s.c.name(s.op.epochs)(id) }
@@ -310,7 +310,7 @@ func (s *putShell) await(ctx context.Context) (PutResult, error) {
 		Coordinator: s.c.deps.Self, Acks: acks, N: n, Late: s.core.late(), Object: bare(s.object, s.req.ReturnBody),
 	}
 	if s.req.Trace != nil {
-		s.req.Trace.add("result", s.c.deps.Self, fmt.Sprintf("%d of %d hold it", res.Acks, res.N))
+		s.req.Trace.Add("result", s.c.deps.Self, fmt.Sprintf("%d of %d hold it", res.Acks, res.N))
 	}
 	if err == nil {
 		s.noteAnswered()
@@ -369,13 +369,13 @@ func (s *putShell) take(a putAnswer) {
 		if a.fsynced {
 			detail = "fsynced"
 		}
-		s.req.Trace.add("answer", a.at.node, detail)
+		s.req.Trace.Add("answer", a.at.node, detail)
 		s.core.addAck(a.at, a.fsynced)
 		s.noteRoom(a.at, "")
 		return
 	}
 	f := classify(a.err)
-	s.req.Trace.add("answer", a.at.node, f.word+": "+f.detail)
+	s.req.Trace.Add("answer", a.at.node, f.word+": "+f.detail)
 	s.core.addFailure(a.at, f)
 	s.noteRoom(a.at, f.word)
 	s.noteDown()
@@ -419,9 +419,9 @@ func (s *putShell) sendOne(at destination) {
 	}
 	s.sent = append(s.sent, at)
 	if at.target == (ring.NodeID{}) {
-		s.req.Trace.add("send", at.node, "")
+		s.req.Trace.Add("send", at.node, "")
 	} else if s.req.Trace != nil {
-		s.req.Trace.add("hint", at.node, "for "+s.name(at.target))
+		s.req.Trace.Add("hint", at.node, "for "+s.name(at.target))
 	}
 	m := mergeMessage{epoch: s.op.epochs.Newest().Epoch(), target: at.target, round: s.reapRound, object: s.object}
 	if at.target == (ring.NodeID{}) {

@@ -94,7 +94,7 @@ func (s *getShell) repair(merged vclock.Object, round uint64) {
 	}
 	stale := s.core.stale(digest)
 	for _, id := range stale {
-		s.trace.add("repair", id, "stale")
+		s.trace.Add("repair", id, "stale")
 	}
 	if len(stale) > 0 && !s.c.repairs.add(repairJob{key: s.key, object: merged, round: round, stale: stale}) {
 		s.c.metrics.dropped.Inc()

@@ -44,7 +44,7 @@ func (s *getShell) unseen() (out []session.Name) {
 // lacking: none does, and one that did not answer may.
 func (s *getShell) heed(ctx context.Context, req *GetRequest) (lacking bool, err error) {
 	if len(s.unseen()) > 0 {
-		s.trace.add("session", s.c.deps.Self, "the client has seen more")
+		s.trace.Add("session", s.c.deps.Self, "the client has seen more")
 		err = s.widen(ctx)
 	}
 	primaries, _, _ := s.core.count()

@@ -3,6 +3,7 @@
 //   - Handler and Error, the two ends of an endpoint, and the functions that classify the error of a call.
 //   - Client, which calls other nodes and learns from the outcomes which ones are down, slow or full.
 //   - Fence, which checks the epoch of a request against the epochs of this node.
+//   - Trace, which records the steps of one request for its client.
 //
 // The package knows no endpoint, no message and no transport. A suspicion affects only which nodes are asked. It never
 // changes who owns a key.
