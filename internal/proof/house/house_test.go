@@ -38,6 +38,7 @@ var floors = map[string]int{
 	"internal/staleness":        2, // pure: predicts
 	"internal/session":          2, // pure: what a client has seen
 	"internal/crdt":             2, // pure: values that merge by themselves
+	"internal/register":         2, // pure: one key of a strong bucket
 	"internal/replica":          2, // what replicas hold and say: the words of the floors above
 	"internal/peer":             2, // what any protocol needs to call other nodes
 	"internal/spread":           3,
@@ -48,6 +49,7 @@ var floors = map[string]int{
 	"coordinator":               4,
 	"internal/buckets":          4,
 	"internal/access":           4,
+	"internal/strong":           4,
 	"hinted":                    4,
 	"antientropy":               4,
 	"internal/reaper":           4,
@@ -78,7 +80,7 @@ func whole(pkg string) string {
 }
 
 // protocols know disk, network and members only through interfaces of their own.
-var protocols = []string{"coordinator", "internal/buckets", "internal/access", "hinted", "antientropy", "internal/reaper"}
+var protocols = []string{"coordinator", "internal/buckets", "internal/access", "hinted", "antientropy", "internal/reaper", "internal/strong"}
 
 // adapted are the packages that a protocol must not import: internal/node connects them.
 var adapted = []string{"internal/storage", "internal/transport", "internal/cluster"}
