@@ -71,7 +71,21 @@ type MergeOptions struct {
 	Round uint64
 	// Cold: the object comes with many others that nobody has asked for, and is not worth keeping in memory.
 	Cold bool
+	// Room says how full the disk may be.
+	Room Room
 }
+
+// Room says from which point a filling disk refuses a value. A tombstone is taken as long as anything is.
+type Room uint8
+
+const (
+	// RoomOfReplica is for a value that another replica has taken from a client.
+	RoomOfReplica Room = iota
+	// RoomOfClient is for a value that no replica holds yet. It is refused first.
+	RoomOfClient
+	// RoomOfTombstone is for a value without which the key could not be read.
+	RoomOfTombstone
+)
 
 // ErrStaleRound is wrapped by the error of a replica that is in a later reap round than what it was given. Certainly nothing was stored.
 // The sender of an object reads its own replica again.

@@ -301,7 +301,7 @@ func (b *batch) merge(o *op, e *entry) {
 		s.metrics.unchanged.Inc()
 	}
 	s.metrics.merges.Inc()
-	o.ack = Ack{Changed: changed, Object: e.rec.Object, Digest: e.digest}
+	o.ack = Ack{Changed: changed, Object: e.rec.Object, Digest: e.digest, Before: cur.Context, Incomplete: e.incomplete}
 }
 
 // remove deletes what has exactly the digest.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/register"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/cache"
 	"github.com/dunlindb/dunlin/internal/storage/record"
@@ -19,6 +20,9 @@ type Stored struct {
 	Found  bool
 	// Incomplete: the record replaced a corrupt one and may lack what that held. It must count in no read quorum.
 	Incomplete bool
+	// Unsettled: the record is a register whose commit is under way, or has failed. A later read may show an earlier state,
+	// so it must not vote.
+	Unsettled bool
 	// Round is the partition's reap round in which the record was read, or found to be missing.
 	Round uint64
 }
@@ -106,7 +110,7 @@ func (s *Store) look(k replica.Key, values, recent bool) (st Stored, err error) 
 		var l loaded
 		if values {
 			if l, err = s.load(txn, k, key); err == nil && recent && l.cacheable() {
-				s.cache.Keep(key, l.cached(), moment)
+				s.keep(key, &l, moment)
 			}
 		} else {
 			l, err = s.verify(txn, k, key)
@@ -114,6 +118,7 @@ func (s *Store) look(k replica.Key, values, recent bool) (st Stored, err error) 
 		st = Stored{Record: l.record, Digest: l.header.Digest, Found: l.found, Incomplete: l.header.Incomplete}
 		return err
 	})
+	st.Unsettled = register.Promise(st.Record.Context) != 0 && s.unsettled.has(key) // after the read
 	return st, err
 }
 

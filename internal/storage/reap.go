@@ -10,6 +10,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/register"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 	"github.com/dunlindb/dunlin/internal/storage/record"
@@ -230,6 +231,9 @@ type judge struct {
 	// of it, or the deletion of a hint or of a dropped partition, and bring back the value.
 	inTables uint64
 	early    bool // something is later
+	// entering is the round that begins with the statements. Confirm has none: if it refused young registers, a quiet slice
+	// would never reach the round in which they may go.
+	entering uint64
 }
 
 func (s *Store) newJudge(txn index.Txn, p int, primary bool) *judge {
@@ -291,6 +295,9 @@ func (j *judge) one(st replica.Statement) (bool, error) {
 	}
 	h := l.header
 	if !l.found || h.Incomplete || h.Digest != st.Digest {
+		return false, nil
+	}
+	if j.entering != 0 && !register.Reapable(l.record.Context, j.entering) {
 		return false, nil
 	}
 	if !mayPrune(h) {
@@ -374,7 +381,9 @@ func (s *Store) entered(round uint64, ks []replica.Statement) []bool {
 func (s *Store) enter(p int, round uint64, primary bool, ks []replica.Statement) ([]bool, error) {
 	txn := s.newUpdate()
 	defer txn.Discard()
-	confirmed, err := s.newJudge(txn.Txn, p, primary).all(ks)
+	j := s.newJudge(txn.Txn, p, primary)
+	j.entering = round
+	confirmed, err := j.all(ks)
 	if err != nil {
 		return nil, err
 	}

@@ -114,6 +114,7 @@ drain:
 		}
 	}
 	sh.lately = len(b.ops)
+	b.unsettleRegisters()
 	err := b.commit()
 	if err != nil {
 		sh.failed(b, err)
@@ -121,6 +122,7 @@ drain:
 		sh.committed(b)
 	}
 	b.settle(err)
+	b.settleRegisters()
 	b.answer(err)
 	sh.memory = b.txn.again()
 	b.end()

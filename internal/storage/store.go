@@ -56,6 +56,7 @@ type Store struct {
 
 	snapshots *snapshots
 	cache     *cache.Cache
+	unsettled unsettled
 	ops       sync.Pool // see newOp
 	hlc       vclock.HLC
 

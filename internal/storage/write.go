@@ -20,6 +20,9 @@ type Ack struct {
 	Object  vclock.Object
 	Digest  vclock.Digest // of Object; zero when it is zero
 	Round   uint64        // the partition's reap round in which the write was applied
+	// Of a merge: the context before it, and whether the record is incomplete after it.
+	Before     vclock.VersionVector
+	Incomplete bool
 }
 
 // op is one write on its way through a shard.
@@ -155,8 +158,11 @@ func (s *Store) newMerge(k replica.Key, o vclock.Object, m replica.MergeOptions)
 	p := s.newOp()
 	p.k, p.object, p.opt = k, o, m
 	p.size, p.level = int64(weigh(o))+opOverhead, diskguard.NoReplica
-	if record.LifeOf(o.Siblings).Deleted {
+	switch {
+	case m.Room == replica.RoomOfTombstone || record.LifeOf(o.Siblings).Deleted:
 		p.level = diskguard.Nothing
+	case m.Room == replica.RoomOfClient:
+		p.level = diskguard.NoClient
 	}
 	return p
 }
