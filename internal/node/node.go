@@ -30,6 +30,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/reaper"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
+	"github.com/dunlindb/dunlin/internal/strong"
 	"github.com/dunlindb/dunlin/internal/transport"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -73,6 +74,7 @@ type Node struct {
 	buckets     *buckets.Registry
 	access      *access.Registry
 	coordinator *coordinator.Coordinator
+	strong      *strong.Service
 	handoff     *hinted.Worker
 	syncer      *antientropy.Syncer
 	healer      atomic.Pointer[antientropy.Syncer] // syncer, for the store, which may meet damage before there is one
@@ -366,6 +368,7 @@ func (n *Node) joinProtocols() (err error) {
 		return err
 	}
 	n.onStop(n.coordinator.Close)
+	n.joinStrong(now)
 	n.handoff, err = hinted.New(hinted.Deps{
 		Self: n.self(), Store: hintQueue{n.store}, Receiver: receiver{ownCopy{n.store}, n.cluster.Epochs, n.self(), n.gate},
 		Peers: n.gate.CallIfCurrent(n.transport), View: n.cluster, Log: n.log, Registry: n.registry,

@@ -98,7 +98,7 @@ var owners = map[string][]string{
 	"github.com/HdrHistogram":             {"internal/proof/loadgen"},
 	"github.com/wcharczuk/go-chart":       {"internal/proof/loadgen", "internal/proof/bench"},
 	"go.yaml.in/yaml":                     {"internal/config"},
-	"github.com/prometheus/client_golang": {"api", "api/admin", "coordinator", "hinted", "antientropy", "internal/reaper", "internal/storage", "internal/node"},
+	"github.com/prometheus/client_golang": {"api", "api/admin", "coordinator", "hinted", "antientropy", "internal/reaper", "internal/strong", "internal/storage", "internal/node"},
 }
 
 // pure packages know no network, no disk and no randomness of their own.

@@ -1,0 +1,118 @@
+package strong
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/register"
+	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/ring"
+	"github.com/dunlindb/dunlin/vclock"
+)
+
+// Copy is what this node holds of a key.
+type Copy struct {
+	Object vclock.Object
+	Digest vclock.Digest        // after a read
+	Before vclock.VersionVector // after a merge: the context before it
+	Round  uint64               // the partition's reap round
+	// Damaged: the copy may lack something that it has voted for.
+	Damaged bool
+	// Unsynced: a power cut may take the copy back.
+	Unsynced bool
+	// Filling: the partition began empty here, and is being copied from other nodes.
+	Filling bool
+}
+
+// Local is this node's replica. It reads the marks of a partition before and after the copy. Its methods are safe for concurrent
+// use. Where nothing was stored, errors have CodeFull, CodeOverloaded or CodeCorrupt, or wrap replica.ErrStaleRound.
+type Local interface {
+	Get(replica.Key) (Copy, error)
+	// Recent is Get if the copy is in memory, and does not block. Where known is its digest, the copy comes without its object.
+	Recent(k replica.Key, known vclock.Digest) (c Copy, found bool)
+	// Merge calls done once, when the merge is committed or refused, perhaps before it returns. done must not block. After left,
+	// the merge may be refused. With ErrStaleRound the copy has its Round.
+	Merge(k replica.Key, o vclock.Object, how replica.MergeOptions, left time.Duration, done func(Copy, error))
+}
+
+// View is who owns what, and who answers now.
+type View interface {
+	peer.View
+	// Begin is Epochs for a try that sends. done is called once, when nothing of the try can be stored any more.
+	Begin() (e *ring.Epochs, done func())
+	Alive(ring.NodeID) bool
+}
+
+// Deps is the world that a Service works in.
+type Deps struct {
+	Self     ring.NodeID
+	Local    Local
+	Peers    peer.Caller
+	View     View
+	Log      *slog.Logger
+	Now      func() time.Time      // the wall clock
+	Registry prometheus.Registerer // nil: metrics are kept but not published
+}
+
+// Service answers clients' requests for strong keys, and other nodes' calls. It is safe for concurrent use.
+type Service struct {
+	deps    Deps
+	peers   *peer.Client
+	fence   peer.Fence
+	turns   turns
+	ballots ballots
+	metrics metrics
+
+	stop context.CancelFunc
+	work sync.WaitGroup
+}
+
+// New returns a Service, which must be closed.
+func New(d Deps) *Service {
+	life, stop := context.WithCancel(context.Background())
+	s := &Service{deps: d, ballots: newBallots(), metrics: newMetrics(d.Registry), stop: stop}
+	s.peers = peer.NewClient(life, peer.Options{
+		Self: d.Self, Caller: d.Peers, Alive: d.View.Alive, Ping: EndpointPing, Called: func(string) {}, Go: s.work.Go,
+	})
+	s.fence = peer.Fence{Self: d.Self, View: d.View, Log: d.Log, Go: s.work.Go}
+	return s
+}
+
+// Close stops the background work and waits for it. Close Peers first.
+func (s *Service) Close() {
+	s.stop()
+	s.work.Wait()
+}
+
+// Do carries out a request. The caller has checked that the base of its epochs names the bucket as strong.
+//
+// An absent key is no error. If the register refuses the request, the error is that of its
+// register.Verdict, and the result describes the key. Every other error is an *Error.
+func (s *Service) Do(ctx context.Context, req Request) (Result, error) {
+	res, failure := s.do(ctx, &req)
+	s.metrics.done(failure)
+	if failure != nil {
+		req.Trace.Add("result", s.deps.Self, failure.Reason)
+		return Result{}, failure
+	}
+	req.Trace.Add("result", s.deps.Self, "a majority has voted")
+	return res, res.Verdict.Err()
+}
+
+func (s *Service) do(ctx context.Context, req *Request) (Result, *Error) {
+	at, failure := s.place(s.deps.View.Epochs(), req)
+	if failure != nil {
+		return Result{}, failure
+	}
+	if req.Kind == register.Read {
+		if res, ok := s.peek(ctx, at, req, s.own(at)); ok {
+			return res, nil
+		}
+	}
+	return s.route(ctx, req)
+}
