@@ -28,12 +28,12 @@ type server struct {
 	command func(node int, dir string) (*exec.Cmd, error)
 	ready   func(ctx context.Context) error // tried until it succeeds
 	loads   []load
+	urls    []string // of its nodes, if it speaks HTTP
 
 	// Of Dunlin only:
 	size     int // processes; 0: nodes
 	program  string
 	target   loadgen.HTTPTarget
-	urls     []string       // of its nodes
 	profiles []string       // addresses where their profiles are served, if they are
 	others   loadgen.Dialer // clients that leave the last node out
 }

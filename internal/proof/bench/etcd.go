@@ -21,9 +21,10 @@ func etcd(ctx context.Context, s settings, syncs string, flags ...string) (*serv
 		return nil, err
 	}
 	var bases []*url.URL
-	var members []string
+	var members, urls []string
 	for i := range nodes {
 		bases = append(bases, &url.URL{Scheme: "http", Host: fmt.Sprintf("127.0.0.1:%d", ports[2*i])})
+		urls = append(urls, bases[i].String())
 		members = append(members, fmt.Sprintf("n%d=http://127.0.0.1:%d", i+1, ports[2*i+1]))
 	}
 	dialer := func(serializable bool) loadgen.Dialer {
@@ -46,6 +47,7 @@ func etcd(ctx context.Context, s settings, syncs string, flags ...string) (*serv
 		},
 		ready: func(ctx context.Context) error { return served(ctx, dialer(false), nodes) },
 		loads: loadsOf(s, dialer(false), dialer(false), dialer(true)),
+		urls:  urls,
 	}, nil
 }
 

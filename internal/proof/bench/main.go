@@ -117,13 +117,16 @@ func parse(args []string, w io.Writer) (settings, error) {
 	if s.asked == "growth" && !given(f, "keys") {
 		s.Keys = growthKeys
 	}
+	if s.asked == "batches" {
+		s.batchDefaults(f)
+	}
 	switch {
 	case f.NArg() > 0:
 		return s, fmt.Errorf("unexpected argument %q", f.Arg(0))
 	case s.Rounds < 1:
 		return s, fmt.Errorf("--rounds: %d is less than 1", s.Rounds)
 	case several || s.asked != "" && (s.Rate <= 0 || s.only != "" || s.from != "" && s.asked != "growth"):
-		return s, errors.New("--healing, --join, --profile, --growth, --frozen, --overload, --worn, --staleness, --counters: need a --rate, and are not for each other, --servers or (but --growth) --from")
+		return s, errors.New("--healing, --join, --profile, --growth, --frozen, --overload, --worn, --staleness, --counters, --batches: need a --rate, and are not for each other, --servers or (but --growth) --from")
 	case s.Flood < time.Second:
 		return s, fmt.Errorf("--flood: %v is less than a second", s.Flood)
 	case s.Window < time.Second:
@@ -207,6 +210,7 @@ var modes = []mode{
 	{"overload", "what happens when clients want twice what Dunlin can do", alone(measureOverload)},
 	{"worn", "what clients of Dunlin feel after many overwrites and a restart", alone(measureWorn)},
 	{"staleness", "how often reads of Dunlin miss a write, beside what the cluster predicts", alone(measureStaleness)},
+	{"batches", "what a record costs in a batch of Dunlin, beside a transaction of etcd", measureBatches},
 	{"counters", "what increments of many keys and of one cost Dunlin, beside its PUT and etcd's transactions", alone(measureCounters)},
 }
 
