@@ -40,9 +40,6 @@ var mutants = []mutant{
 		"w-one-short", "a write is acknowledged one replica too early",
 		"coordinator/putcore.go", "{ return by.w >= g.w &&", "{\n	if PLANTED {\n		by.w, by.dw = by.w+min(1, by.w), by.dw+min(1, by.dw)\n	}\n	return by.w >= g.w &&",
 	}, {
-		"change-unread", "a change of a set or document does not use what its coordinator has read",
-		"internal/replica/update.go", "	merged := cur.Absorb(u.Read)\n", "	merged := cur.Absorb(u.Read)\n	if PLANTED {\n		merged = cur\n	}\n",
-	}, {
 		"attempts-both-count", "two attempts of one increment both count",
 		"internal/crdt/receipt.go", "if !r.void || r.amount == 0 {", "if !r.void || r.amount == 0 || PLANTED {",
 	}, {

@@ -191,6 +191,9 @@ var tested = proofs{
 		"damaged-wait", "two who gained a partition and lost something wait for each other",
 		"antientropy/exchange.go", "&& (base || !x.fromGainer(pt)) {", "&& (PLANTED || base || !x.fromGainer(pt)) {",
 	}, "antientropy TestTwoJoinersAndASecondChange"}, {mutant{
+		"change-unread", "a change of a set or document does not use what its coordinator has read",
+		"internal/replica/update.go", "	merged := cur.Absorb(u.Read)\n", "	merged := cur.Absorb(u.Read)\n	if PLANTED {\n		merged = cur\n	}\n",
+	}, "coordinator TestARemovalSeesAnAddThatItsCoordinatorMissed"}, {mutant{
 		"change-of-old-round", "a change takes what was read in an earlier reap round",
 		"internal/replica/update.go", "if u.Round < round {", "if u.Round < round && !PLANTED {",
 	}, "coordinator TestAChangeReadsAgainAfterAReapRound"}, {mutant{
