@@ -84,7 +84,7 @@ func TestMethods(t *testing.T) {
 	w := newWorld(t, Options{})
 	for target, allow := range map[string]string{
 		"/kv/b/k": "DELETE, GET, HEAD, PATCH, POST, PUT", "/kv/b": "GET, HEAD, POST", "/batch": "POST", "/buckets": "GET, HEAD",
-		"/buckets/b": "GET, HEAD, PUT", "/livez": "GET, HEAD", "/metrics": "GET, HEAD", "/cluster/ring/b/k": "GET, HEAD",
+		"/buckets/b": "DELETE, GET, HEAD, PUT", "/livez": "GET, HEAD", "/metrics": "GET, HEAD", "/cluster/ring/b/k": "GET, HEAD",
 	} {
 		for _, method := range []string{"OPTIONS", "TRACE", "FROB"} {
 			res := w.want(405, method, target, "")

@@ -42,6 +42,7 @@ var admitted = map[string]string{
 	"GET /buckets":              everyUser, // shows what the caller may read: TestBucketsOfOthersAreNotListed
 	"GET /buckets/{bucket}":     readers,
 	"PUT /buckets/{bucket}":     admins,
+	"DELETE /buckets/{bucket}":  admins,
 
 	"GET /cluster/members":                everyUser,
 	"GET /cluster/overview":               readersOf,

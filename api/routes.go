@@ -59,6 +59,8 @@ var routes = []route{
 		summary: "list the buckets", handler: administer((*admin.API).ListBuckets)},
 	{method: "GET", path: "/buckets/{bucket}", right: right{toBucket, access.Read},
 		summary: "show the properties of a bucket", handler: administer((*admin.API).GetBucket)},
+	{method: "DELETE", path: "/buckets/{bucket}", params: []string{"timeout", "after", "keep_properties"}, right: right{toBucket, access.Admin},
+		summary: "delete the keys of a bucket, and then its properties", handler: unconditional((*api).dropBucket)},
 	{method: "PUT", path: "/buckets/{bucket}", params: []string{"timeout"}, right: right{toBucket, access.Admin},
 		summary: "change the properties of a bucket", handler: unconditional(administer((*admin.API).PutBucket))},
 
@@ -111,7 +113,7 @@ var routes = []route{
 	{method: "POST", path: "/cluster/cancel", params: []string{"timeout"}, right: right{toCluster, access.Admin},
 		summary: "cancel the change of the layout that is under way", handler: unconditional(administer(admin.Change("cancel")))},
 
-	{method: "GET", path: "/access/users", right: right{toUsers, access.Admin},
+	{method: "GET", path: "/access/users", params: []string{"hashes"}, right: right{toUsers, access.Admin},
 		summary: "list the users and their tokens", handler: administer((*admin.API).ListUsers)},
 	{method: "PUT", path: "/access/users/{user}", params: []string{"timeout", "create"}, right: right{toUsers, access.Admin},
 		summary: "make a user, or give it other rights", handler: unconditional(administer((*admin.API).PutUser))},

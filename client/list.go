@@ -24,6 +24,7 @@ type List struct {
 	After   string        // only keys behind this one; Page.Next of the page before
 	Limit   int           // most keys of one page; 0: the node's choice, or that of All
 	Values  bool          // with values
+	R       string        // replicas to hear for each key, as in Read; empty: the bucket's
 	Timeout time.Duration // the node's time limit for one page; 0: its default
 }
 
@@ -97,6 +98,7 @@ func (b *Bucket) List(ctx context.Context, opt List) (*Page, error) {
 	q := url.Values{}
 	set(q, "prefix", opt.Prefix)
 	set(q, "after", opt.After)
+	set(q, "r", opt.R)
 	if opt.Limit > 0 {
 		set(q, "limit", strconv.Itoa(opt.Limit))
 	}

@@ -26,6 +26,7 @@ type Token struct {
 	Created time.Time  `json:"created"`
 	Expires *time.Time `json:"expires"` // nil: never
 	Revoked bool       `json:"revoked"`
+	SHA256  string     `json:"sha256,omitempty"` // of the token, in hex; only from UsersWithHashes
 }
 
 // Holders are the nodes on which a change of a user holds. Missing ones are

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -25,7 +26,11 @@ type holdersJSON struct {
 }
 
 // ListUsers lists the users with their rights and the ids of their tokens.
-func (a *API) ListUsers(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
+func (a *API) ListUsers(w http.ResponseWriter, _ *http.Request, q web.Query) *web.Problem {
+	hashes, p := q.Boolean("hashes", false)
+	if p != nil {
+		return p
+	}
 	doc := struct {
 		Users []client.User `json:"users"`
 	}{[]client.User{}}
@@ -37,6 +42,9 @@ func (a *API) ListUsers(w http.ResponseWriter, _ *http.Request, _ web.Query) *we
 		}
 		for _, t := range u.Tokens {
 			token := client.Token{ID: t.ID, Created: t.Made, Revoked: t.Revoked}
+			if hashes {
+				token.SHA256 = hex.EncodeToString(t.Hash[:])
+			}
 			if !t.Expires.IsZero() {
 				token.Expires = &t.Expires
 			}
@@ -57,21 +65,26 @@ func (a *API) PutUser(w http.ResponseWriter, r *http.Request, q web.Query) *web.
 	if p != nil {
 		return p
 	}
-	grants, p := parseGrants(body)
+	grants, tokens, p := parseUser(body, create)
 	if p != nil {
 		return p
 	}
-	set := a.deps.Access.SetUser
-	if create {
-		set = a.deps.Access.CreateUser
-	}
-	return a.changeUser(w, r, q, func(ctx context.Context, user string) ([]ring.NodeID, error) { return set(ctx, user, grants) })
+	return a.changeUser(w, r, q, func(ctx context.Context, user string) ([]ring.NodeID, error) {
+		if create {
+			return a.deps.Access.CreateUser(ctx, user, grants, tokens...)
+		}
+		return a.deps.Access.SetUser(ctx, user, grants)
+	})
 }
 
-// parseGrants reads an object such as {"read":["catalogue"],"write":["orders","cart-*"]}.
-func parseGrants(body []byte) (grants []access.Grant, p *web.Problem) {
+// parseUser reads an object such as {"read":["catalogue"],"write":["orders","cart-*"]}. A new user may have tokens, too.
+func parseUser(body []byte, create bool) (grants []access.Grant, tokens []access.SavedToken, p *web.Problem) {
 	rights := map[string]access.Right{"read": access.Read, "write": access.Write, "admin": access.Admin}
-	p = web.ParseObject("the body", body, func(name string, value json.RawMessage) *web.Problem {
+	p = web.ParseObject("the body", body, func(name string, value json.RawMessage) (p *web.Problem) {
+		if name == "tokens" && create {
+			tokens, p = parseSavedTokens(value)
+			return p
+		}
 		right, known := rights[name]
 		if !known {
 			return web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown right %q; there are read, write and admin", web.Shorten(name)))
@@ -85,7 +98,7 @@ func parseGrants(body []byte) (grants []access.Grant, p *web.Problem) {
 		}
 		return nil
 	})
-	return grants, p
+	return grants, tokens, p
 }
 
 // DeleteUser deletes a user and revokes its tokens.

@@ -36,12 +36,8 @@ func (r *Registry) SetUser(ctx context.Context, user string, grants []Grant) (mi
 	return r.setUser(ctx, user, grants, false)
 }
 
-// CreateUser is SetUser for a user that must not exist.
-func (r *Registry) CreateUser(ctx context.Context, user string, grants []Grant) (missing []ring.NodeID, err error) {
-	return r.setUser(ctx, user, grants, true)
-}
-
-func (r *Registry) setUser(ctx context.Context, user string, grants []Grant, fresh bool) (missing []ring.NodeID, err error) {
+// setUser gives the tokens, which are sorted by hash, to a user that it makes.
+func (r *Registry) setUser(ctx context.Context, user string, grants []Grant, fresh bool, tokens ...token) (missing []ring.NodeID, err error) {
 	if err := errors.Join(spread.CheckName(user), checkGrants(grants)); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
@@ -55,7 +51,11 @@ func (r *Registry) setUser(ctx context.Context, user string, grants []Grant, fre
 			if err := r.room(known); err != nil {
 				return u, err
 			}
-			u.name, u.made = user, now
+			u.name, u.made, u.tokens = user, now, nil
+			for _, t := range tokens {
+				t.User, t.Made = now, now
+				u.tokens = append(u.tokens, t)
+			}
 		}
 		u.grants, u.changed = grants, spread.Version{Stamp: now, Node: r.deps.Self}
 		return u, nil

@@ -158,6 +158,7 @@ type User struct {
 // Token is what is known of a token.
 type Token struct {
 	ID            string
+	Hash          [sha256.Size]byte
 	Made, Expires time.Time // Expires is zero if the token does not expire
 	Revoked       bool
 }
@@ -172,7 +173,7 @@ func (r *Registry) Users() (out []User) {
 		}
 		shown := User{Name: name, Grants: u.grants}
 		for _, t := range u.tokensByAge() {
-			token := Token{ID: idOf(t.Hash), Made: t.Made.Time(), Revoked: t.Revoked}
+			token := Token{ID: idOf(t.Hash), Hash: t.Hash, Made: t.Made.Time(), Revoked: t.Revoked}
 			if t.Expires != 0 {
 				token.Expires = time.UnixMilli(t.Expires).UTC()
 			}

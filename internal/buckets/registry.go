@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 
@@ -103,7 +102,15 @@ func (g *Registry) Handlers() map[string]peer.Handler {
 func (g *Registry) Get(bucket string) Properties { return g.All()[bucket].Properties }
 
 // Names returns the buckets that have properties, sorted.
-func (g *Registry) Names() []string { return slices.Sorted(maps.Keys(g.All())) }
+func (g *Registry) Names() (names []string) {
+	for name, r := range g.All() {
+		if r.Properties != (Properties{Version: r.Version}) { // the record of a dropped bucket stays, with the defaults
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
 
 // Check returns the *InvalidError with which Set would refuse a patch now, or nil. It changes nothing.
 func (g *Registry) Check(bucket string, patch Patch) error {

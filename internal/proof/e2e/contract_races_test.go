@@ -226,7 +226,7 @@ func methods(t *testing.T, f *flock) {
 	p := f.nodes[0]
 	for path, allow := range map[string]string{
 		"/kv/m/k": "DELETE, GET, HEAD, PATCH, POST, PUT", "/kv/m": "GET, HEAD, POST", "/batch": "POST", "/buckets": "GET, HEAD",
-		"/buckets/m": "GET, HEAD, PUT", "/cluster/members": "GET, HEAD", "/metrics": "GET, HEAD", "/readyz": "GET, HEAD",
+		"/buckets/m": "DELETE, GET, HEAD, PUT", "/cluster/members": "GET, HEAD", "/metrics": "GET, HEAD", "/readyz": "GET, HEAD",
 	} {
 		for _, method := range []string{"OPTIONS"} {
 			if no := send(t, method, p.url(path), ""); no.status != 405 || no.header.Get("Allow") != allow {

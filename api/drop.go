@@ -1,0 +1,110 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/dunlindb/dunlin/api/web"
+	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/kv"
+)
+
+const (
+	dropPage    = 2000 // keys that are listed at once
+	dropWorkers = 64
+)
+
+// dropQuery are the parameters of the listing and the deletes of a drop, whatever the bucket's r and w are.
+func dropQuery(timeout time.Duration) web.Query {
+	return web.Query{{Name: "r", Value: "quorum"}, {Name: "w", Value: "quorum"}, {Name: "timeout", Value: timeout.String()}}
+}
+
+// droppedJSON is the answer to a DELETE of a bucket.
+type droppedJSON struct {
+	Deleted      int      `json:"deleted"`
+	Next         string   `json:"next,omitempty"` // the after of the request that deletes the rest
+	NextEncoding string   `json:"next_encoding,omitempty"`
+	Missing      []string `json:"missing,omitempty"` // live members that have not confirmed the reset of the properties
+}
+
+// dropBucket deletes the keys of a bucket one by one, so that their tombstones keep a returning replica from reviving them.
+// It begins no further page after half of the timeout, and answers 202 then. The properties go last: the deletes need them.
+func (a *api) dropBucket(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+	l, p := a.listingOf(r, q)
+	if p != nil {
+		return p
+	}
+	keep, p := q.Boolean("keep_properties", false)
+	if p != nil {
+		return p
+	}
+	t, p := a.target(l.Bucket, "")
+	if p != nil {
+		return p
+	}
+	each := dropQuery(l.Timeout)
+	c, p := a.reading(each, t.Props, t.replicas)
+	if p != nil {
+		return p
+	}
+	l.ReadOptions, l.Limit = c.ReadOptions, dropPage
+	var doc droppedJSON
+	for stop := a.deps.Now().Add(l.Timeout / 2); ; {
+		page, p := a.dropPage(r, l, each)
+		if p != nil {
+			return p
+		}
+		doc.Deleted, l.After = doc.Deleted+len(page.Keys), page.Next
+		if page.Next == "" {
+			break
+		}
+		if !a.deps.Now().Before(stop) {
+			next := textOfKey(page.Next)
+			doc.Next, doc.NextEncoding = next.Key, next.KeyEncoding
+			return web.WriteJSON(w, http.StatusAccepted, doc)
+		}
+	}
+	if !keep {
+		if doc.Missing, p = a.admin.ResetBucket(r, l.Bucket, l.Timeout); p != nil {
+			p.Detail = "the keys are deleted, but the properties stay: " + p.Detail
+			return p
+		}
+	}
+	return web.WriteJSON(w, http.StatusOK, doc)
+}
+
+// dropPage lists one page of keys and deletes them.
+func (a *api) dropPage(r *http.Request, l kv.Listing, q web.Query) (kv.Page, *web.Problem) {
+	ctx, cancel := a.timeouts.Working(r.Context(), l.Timeout)
+	defer cancel()
+	page, err := a.deps.KV.List(ctx, l)
+	if err != nil {
+		return page, a.failure(err, false)
+	}
+	problems := make([]*web.Problem, len(page.Keys))
+	group, running := errgroup.WithContext(context.Background())
+	group.SetLimit(dropWorkers)
+	for i, key := range page.Keys {
+		if running.Err() != nil {
+			break
+		}
+		group.Go(func() error {
+			if problems[i] = a.operate(r, operation{op: "delete", bucket: l.Bucket, key: key}, q).Problem; problems[i] != nil {
+				return context.Canceled // begin no further delete
+			}
+			return nil
+		})
+	}
+	_ = group.Wait() // problems has the failures
+	for _, p := range problems {
+		if p != nil {
+			p.Detail += "; other keys may be deleted, and the same request deletes the rest"
+			p.Outcome = coordinator.Indeterminate
+			return page, p
+		}
+	}
+	return page, nil
+}
