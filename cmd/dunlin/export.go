@@ -53,7 +53,7 @@ func (c *exportCmd) Run(ctx context.Context, s *streams) error {
 	case leftOut > 0:
 		return fmt.Errorf("keys with several values were left out: %d of %d; give --siblings newest or --siblings all", leftOut, leftOut+written)
 	case written == 0:
-		fmt.Fprintf(s.err, "no keys were found in %s; dunlin kv ls lists the buckets\n", c.Bucket)
+		fmt.Fprintf(s.err, "no keys were found in %s; dunlin bucket ls lists the buckets\n", c.Bucket)
 	}
 	return nil
 }

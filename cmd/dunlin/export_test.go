@@ -6,14 +6,12 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/proof/testnode"
 )
 
 func TestExportSaysWhatItLeavesOut(t *testing.T) {
-	url := realNode(t)
-	c, err := client.New([]string{url}, client.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := testnode.Start(t)
+	url := c.Endpoints()[0]
 	for _, put := range [][2]string{{"one", "=1+1"}, {"two", "same"}, {"two", "same"}} {
 		if _, err := c.Bucket("b").Put(t.Context(), put[0], []byte(put[1]), client.Write{ContentType: "text/plain"}); err != nil {
 			t.Fatal(err)

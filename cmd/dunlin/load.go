@@ -79,7 +79,6 @@ type loader struct {
 	im      *bulk.Import
 	size    int64 // of the input; -1: unknown
 	begun   time.Time
-	from    int64     // bytes that earlier runs have finished
 	notes   io.Writer // for messages while the progress is shown
 	refused int
 	retried atomic.Int64
@@ -126,6 +125,20 @@ func (c *loadCmd) Run(ctx context.Context, s *streams) error {
 	return nil
 }
 
+func (l *loader) connect(ctx context.Context) (*client.Client, string, error) {
+	return spreader{
+		nodes: l.cmd.nodes, notes: l.s.err, giveUp: l.cmd.GiveUp, bucket: l.cmd.Bucket,
+		connections: 4 * l.cmd.Concurrency, // single requests may stand in for a batch
+		options:     client.Options{UserAgent: "dunlin-load", OnRetry: func(error) { l.retried.Add(1) }},
+	}.connect(ctx)
+}
+
+func (l *loader) position() position {
+	p := l.im.Progress()
+	rate := float64(p.Acked) / max(time.Since(l.begun).Seconds(), 1e-3)
+	return position{p.Offset, l.size, fmt.Sprintf("%d acknowledged, %.0f/s, %d retried, %d failed", p.Acked, rate, l.retried.Load(), p.Failed)}
+}
+
 // openFile opens the input. A pipe is read like stdin: its size is unknown, and it has no state file by default.
 func (l *loader) openFile() (*os.File, error) {
 	info, err := os.Stat(l.cmd.File)
@@ -170,8 +183,9 @@ func (l *loader) run(ctx context.Context, cluster *client.Client) error {
 	if at := l.im.ResumesAfter(); at != "" {
 		fmt.Fprintf(l.s.err, "going on behind %s\n", at)
 	}
-	l.from = before.Offset
-	defer l.showProgress()()
+	notes, end := showProgress(l.s.err, l.position)
+	defer end()
+	l.notes = notes
 	defer context.AfterFunc(ctx, func() { fmt.Fprintln(l.notes, "interrupted, waiting for writes under way") })()
 	return l.im.Run(ctx, cluster)
 }

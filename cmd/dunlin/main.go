@@ -27,6 +27,9 @@ type cli struct {
 	Kv        kvCmd        `cmd:"" help:"Read and write keys."`
 	Import    loadCmd      `cmd:"" aliases:"load" help:"Write the records of a file (NDJSON, JSON, CSV) to a bucket, resumably."`
 	Export    exportCmd    `cmd:"" help:"Write the keys of a bucket as NDJSON or CSV."`
+	Bucket    bucketCmd    `cmd:"" help:"List buckets, show and set their properties, and drop them."`
+	Backup    backupCmd    `cmd:"" help:"Save a running cluster to a file, stdout or S3."`
+	Restore   restoreCmd   `cmd:"" help:"Write a backup to a cluster."`
 	Bench     benchCmd     `cmd:"" help:"Measure rate, latency and cost of a cluster under a load."`
 	Repair    repairCmd    `cmd:"" help:"Compare all replicas of all keys and mend what differs."`
 	Torture   tortureCmd   `cmd:"" help:"Ill-treat a cluster of its own, and judge whether it keeps its promises."`

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,43 +15,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/config"
-	"github.com/dunlindb/dunlin/internal/fleet"
-	"github.com/dunlindb/dunlin/internal/node"
+	"github.com/dunlindb/dunlin/internal/proof/testnode"
 )
-
-// realNode starts a node in this process and returns its URL.
-func realNode(t *testing.T) string {
-	t.Helper()
-	host := fleet.Loopback()
-	ports, err := fleet.FreePorts(host, 3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := func(i int) string { return fmt.Sprintf("%s:%d", host, ports[i]) }
-	cfg := config.Default()
-	cfg.Name, cfg.Data, cfg.MinFree, cfg.Durability = "n1", t.TempDir(), config.Free{Bytes: 1}, config.DurabilityOS
-	cfg.HTTP, cfg.RPC, cfg.Gossip = address(0), address(1), address(2)
-	n, err := node.Start(t.Context(), cfg, slog.New(slog.DiscardHandler), node.Deps{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := n.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
-	url := "http://" + address(0)
-	eventually(t, "a node that serves", func() bool {
-		resp, err := http.Get(url + "/readyz")
-		if err != nil {
-			return false
-		}
-		_ = resp.Body.Close()
-		return resp.StatusCode == http.StatusOK
-	})
-	return url
-}
 
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
 
@@ -111,11 +74,8 @@ func held(ctx context.Context, t *testing.T, b *client.Bucket) map[string][]stri
 
 // What kv ls writes, load reads back into another bucket, byte for byte.
 func TestWhatIsListedCanBeLoaded(t *testing.T) {
-	url := realNode(t)
-	c, err := client.New([]string{url}, client.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := testnode.Start(t)
+	url := c.Endpoints()[0]
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	fill(t, c.Bucket("from"), rand.New(rand.NewPCG(seed, 0)))

@@ -52,7 +52,7 @@ func Export(ctx context.Context, b *client.Bucket, out io.Writer, opt ExportOpti
 		if err != nil {
 			return err
 		}
-		values := liveValues(e)
+		values := LiveValues(e)
 		switch {
 		case len(values) == 0:
 			continue
@@ -71,8 +71,8 @@ func Export(ctx context.Context, b *client.Bucket, out io.Writer, opt ExportOpti
 	return text.Flush()
 }
 
-// liveValues returns the values of a listed key, with the newest last.
-func liveValues(e client.Entry) (values []Value) {
+// LiveValues returns the values of a listed key, with the newest last.
+func LiveValues(e client.Entry) (values []Value) {
 	if len(e.Siblings) == 0 {
 		return []Value{{e.Value, e.ContentType, e.ContentEncoding, e.Expires}}
 	}
@@ -119,7 +119,7 @@ type valueJSON struct {
 // writeJSON writes a key as one line. Siblings that may be too long for one get a line each.
 func writeJSON(out *bufio.Writer, key []byte, values []Value) error {
 	perLine := len(values)
-	if valueBytes(values) > maxText {
+	if ValueBytes(values) > maxText {
 		perLine = 1
 	}
 	enc := json.NewEncoder(out)

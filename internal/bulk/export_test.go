@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/proof/testnode"
 )
 
 var awkward = []string{
@@ -59,7 +60,7 @@ func describeAll(t *testing.T, b *client.Bucket) (out []string) {
 }
 
 func TestImportReadsBackWhatExportWrites(t *testing.T) {
-	c := startNode(t)
+	c := testnode.Start(t)
 	records := []Record{textRecord("from", "empty", ""), textRecord("from", "siblings", "a", "\xff", "=b")}
 	for i, text := range awkward {
 		v := Value{Bytes: []byte(text), ContentType: []string{`text/csv; header="present"`, "=1+1", "'-x", "image/png"}[i%4]}
@@ -87,7 +88,7 @@ func TestImportReadsBackWhatExportWrites(t *testing.T) {
 }
 
 func TestImportLeavesOutWhatHasExpired(t *testing.T) {
-	c := startNode(t)
+	c := testnode.Start(t)
 	p := importText(t, c, "b", "key,value,expires\nold,v,2020-01-01T00:00:00Z\nnew,v,\n")
 	if wantTexts(t, c.Bucket("b"), map[string]string{"new": "v"}); p.Expired != 1 {
 		t.Errorf("%+v", p)

@@ -118,7 +118,7 @@ func (im *Import) Run(ctx context.Context, c *client.Client) (err error) {
 	defer stopWriting()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(drainTime, stopWriting) })()
 	opt := im.opt.Writer
-	opt.Existing, opt.Empty = AddMissing, IsEmpty(ctx, c.Bucket(im.opt.Bucket))
+	opt.Existing, opt.Empty = AddMissing, isEmpty(ctx, c.Bucket(im.opt.Bucket))
 	w := NewWriter(writing, c, opt)
 
 	reading, stopReading := context.WithCancel(ctx)
@@ -147,8 +147,8 @@ func (im *Import) Run(ctx context.Context, c *client.Client) (err error) {
 	return errors.Join(err, im.save())
 }
 
-// IsEmpty reports whether a short listing shows that the bucket has no keys.
-func IsEmpty(ctx context.Context, b *client.Bucket) bool {
+// isEmpty reports whether a short listing shows that the bucket has no keys.
+func isEmpty(ctx context.Context, b *client.Bucket) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	page, err := b.List(ctx, client.List{Limit: 1})
@@ -181,7 +181,7 @@ func (im *Import) pump(ctx context.Context, first int64, out chan<- line) {
 				l.Record, l.err = Record{}, badRecord{err}
 			}
 		}
-		if len(text) > 2*valueBytes(l.Values)+256 { // the Writer counts only the values, so they must not keep a long line alive
+		if int64(len(text)) > 2*ValueBytes(l.Values)+256 { // the Writer counts only the values, so they must not keep a long line alive
 			for i, v := range l.Values {
 				l.Values[i].Bytes = bytes.Clone(v.Bytes)
 			}

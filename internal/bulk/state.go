@@ -150,7 +150,7 @@ func (st *state) write(path string) error {
 		err = os.Rename(tmp, path)
 	}
 	if err == nil {
-		err = syncDir(filepath.Dir(path))
+		err = SyncDir(filepath.Dir(path))
 	}
 	if err != nil {
 		return fmt.Errorf("--state: %w; give --state a file that can be written", err)
@@ -170,8 +170,8 @@ func writeSynced(path string, text []byte) (err error) {
 	return f.Sync()
 }
 
-// syncDir makes a rename in dir durable.
-func syncDir(dir string) error {
+// SyncDir makes a rename in dir durable.
+func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
 		return err

@@ -170,12 +170,12 @@ func (t *task) idempotencyKey() string {
 func (t *task) holdsNext() bool {
 	v, copies := t.Values[t.step], 0
 	for _, s := range t.held {
-		if v.equals(s) {
+		if v.Equals(s) {
 			copies++
 		}
 	}
 	for _, earlier := range t.Values[:t.step] {
-		if v.equals(client.Sibling{Value: earlier.Bytes, ContentType: earlier.ContentType, ContentEncoding: earlier.ContentEncoding}) {
+		if v.Equals(client.Sibling{Value: earlier.Bytes, ContentType: earlier.ContentType, ContentEncoding: earlier.ContentEncoding}) {
 			copies--
 		}
 	}
@@ -185,12 +185,13 @@ func (t *task) holdsNext() bool {
 // holdsOther reports whether the key holds a value that the record lacks.
 func (t *task) holdsOther() bool {
 	return slices.ContainsFunc(t.held, func(s client.Sibling) bool {
-		return !slices.ContainsFunc(t.Values, func(v Value) bool { return v.equals(s) })
+		return !slices.ContainsFunc(t.Values, func(v Value) bool { return v.Equals(s) })
 	})
 }
 
-func (v Value) equals(s client.Sibling) bool {
-	return v.ContentType == s.ContentType && v.ContentEncoding == s.ContentEncoding && bytes.Equal(v.Bytes, s.Value)
+// Equals reports whether s is this value, whatever its expiry.
+func (v Value) Equals(s client.Sibling) bool {
+	return !s.Deleted && v.ContentType == s.ContentType && v.ContentEncoding == s.ContentEncoding && bytes.Equal(v.Bytes, s.Value)
 }
 
 // expired reports whether an expiry has come. A node takes none that is less than a millisecond away.
@@ -202,9 +203,10 @@ func digest(text []byte) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-func valueBytes(values []Value) (n int) {
+// ValueBytes returns the size of the values.
+func ValueBytes(values []Value) (n int64) {
 	for _, v := range values {
-		n += len(v.Bytes)
+		n += int64(len(v.Bytes))
 	}
 	return n
 }

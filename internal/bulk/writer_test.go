@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/proof/testnode"
 )
 
 func textRecord(bucket, key string, texts ...string) Record {
@@ -68,7 +69,7 @@ func wantTexts(t *testing.T, b *client.Bucket, want map[string]string) {
 }
 
 func TestWriterTreatsExistingValuesAsAsked(t *testing.T) {
-	c := startNode(t)
+	c := testnode.Start(t)
 	for existing, want := range map[Existing]map[string]string{
 		Add:        {"same": "a|a", "other": "a|x", "part": "a|a|b", "new": "a|a"},
 		AddMissing: {"same": "a", "other": "a|x", "part": "a|b", "new": "a|a"},
@@ -87,8 +88,8 @@ func TestWriterTreatsExistingValuesAsAsked(t *testing.T) {
 }
 
 func TestWriterKeepsTheOrderOfAKey(t *testing.T) {
-	c := startNode(t)
-	setProperties(t, c, "b", `{"conflict":"lww"}`)
+	c := testnode.Start(t)
+	setProperties(t, c.Bucket("b"), client.Properties{"conflict": "lww"})
 	var records []Record
 	for i := range 50 {
 		records = append(records, textRecord("b", "k", strconv.Itoa(i%7)), textRecord("b", "siblings", "old", "new"))
@@ -98,7 +99,7 @@ func TestWriterKeepsTheOrderOfAKey(t *testing.T) {
 }
 
 func TestWriterReadsLittleOfAnEmptyBucket(t *testing.T) {
-	c := startNode(t)
+	c := testnode.Start(t)
 	var gets, requests atomic.Int64
 	counted := throughProxy(t, c, func(w http.ResponseWriter, r *http.Request, body []byte, node http.Handler) {
 		requests.Add(1)
@@ -119,7 +120,7 @@ func TestWriterReadsLittleOfAnEmptyBucket(t *testing.T) {
 }
 
 func TestWriterDoublesNothingWhenAnswersAreLost(t *testing.T) {
-	c := startNode(t)
+	c := testnode.Start(t)
 	var requests, retries atomic.Int64
 	lossy := throughProxy(t, c, func(w http.ResponseWriter, r *http.Request, body []byte, node http.Handler) {
 		n := requests.Add(1)
@@ -144,7 +145,7 @@ func TestWriterDoublesNothingWhenAnswersAreLost(t *testing.T) {
 }
 
 func TestWriterWorksBehindProxies(t *testing.T) {
-	c := startNode(t)
+	c := testnode.Start(t)
 	for name, refuses := range map[string]func(r *http.Request, body []byte) int{
 		"one-megabyte": func(_ *http.Request, body []byte) int {
 			if len(body) > 1<<20 {
@@ -175,8 +176,8 @@ func TestWriterWorksBehindProxies(t *testing.T) {
 }
 
 func TestWriterKeepsExpiries(t *testing.T) {
-	c := startNode(t)
-	setProperties(t, c, "b", `{"ttl":"1h"}`)
+	c := testnode.Start(t)
+	setProperties(t, c.Bucket("b"), client.Properties{"ttl": "1h"})
 	at := time.Now().Add(48 * time.Hour).Truncate(time.Millisecond)
 	expiring := func(key string, at time.Time) Record {
 		return Record{Bucket: "b", Key: key, Values: []Value{{Bytes: []byte("v"), ContentEncoding: "gzip", Expires: at}}}
@@ -191,7 +192,7 @@ func TestWriterKeepsExpiries(t *testing.T) {
 }
 
 func TestWriterTellsARefusedRecordFromAFailure(t *testing.T) {
-	c := startNode(t)
+	c := testnode.Start(t)
 	long := strings.Repeat("k", 5000)
 	results := writeAll(t, c, WriterOptions{Existing: AddMissing},
 		textRecord("b", long, "v"), textRecord("b", "large", strings.Repeat("x", 2<<20)), textRecord("b", "good", "v"))
@@ -217,7 +218,7 @@ func TestWriterTellsARefusedRecordFromAFailure(t *testing.T) {
 }
 
 func TestWriterHasTheWritesOfAnEarlierRunAcknowledged(t *testing.T) {
-	c := startNode(t)
+	c := testnode.Start(t)
 	own, foreign := textRecord("b", "own", "a", "b"), textRecord("b", "foreign", "a")
 	own.ID = "1"
 	writeAll(t, c, WriterOptions{}, own, foreign)

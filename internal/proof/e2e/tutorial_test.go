@@ -19,7 +19,7 @@ import (
 )
 
 // The first pages of the manual, in the order in which they are read.
-var firstPages = []string{"README.md", "docs/tutorial.md", "docs/types.md", "docs/clients.md"}
+var firstPages = []string{"README.md", "docs/tutorial.md", "docs/types.md", "docs/clients.md", "docs/import.md"}
 
 // doneAlready are the commands that get a reader as far as TestMain got, and the one that runs this test.
 var doneAlready = []string{

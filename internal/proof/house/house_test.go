@@ -33,6 +33,7 @@ var floors = map[string]int{
 	"vclock":                    1,
 	"internal/admission":        1,
 	"internal/bulk":             1, // knows the cluster through client only
+	"internal/backup":           2,
 	"internal/dev":              1,
 	"internal/paxos":            1,
 	"internal/staleness":        2, // pure: predicts
@@ -58,6 +59,7 @@ var floors = map[string]int{
 	"api":                       6,
 	"internal/node":             7,
 	"internal/proof/workload":   7, // knows HTTP only
+	"internal/proof/testnode":   8, // for tests
 	"internal/proof/sim":        8,
 	"internal/proof/torture":    8,
 	"cmd/dunlin":                9,
@@ -97,6 +99,7 @@ var owners = map[string][]string{
 	"github.com/vbauerster/cupwriter":     {"cmd/dunlin"},
 	"github.com/HdrHistogram":             {"internal/proof/loadgen"},
 	"github.com/wcharczuk/go-chart":       {"internal/proof/loadgen", "internal/proof/bench"},
+	"github.com/minio":                    {"internal/backup"},
 	"go.yaml.in/yaml":                     {"internal/config"},
 	"github.com/prometheus/client_golang": {"api", "api/admin", "coordinator", "hinted", "antientropy", "internal/reaper", "internal/strong", "internal/storage", "internal/node"},
 }

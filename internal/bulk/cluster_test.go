@@ -2,9 +2,7 @@ package bulk
 
 import (
 	"bytes"
-	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -12,51 +10,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/config"
-	"github.com/dunlindb/dunlin/internal/fleet"
-	"github.com/dunlindb/dunlin/internal/node"
+	"github.com/dunlindb/dunlin/internal/proof/testnode"
 )
-
-// startNode starts a node in this process and returns a client of it.
-func startNode(t *testing.T) *client.Client {
-	t.Helper()
-	host := fleet.Loopback()
-	ports, err := fleet.FreePorts(host, 3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := func(i int) string { return fmt.Sprintf("%s:%d", host, ports[i]) }
-	cfg := config.Default()
-	cfg.Name, cfg.Data, cfg.MinFree, cfg.Durability = "n1", t.TempDir(), config.Free{Bytes: 1}, config.DurabilityOS
-	cfg.HTTP, cfg.RPC, cfg.Gossip = address(0), address(1), address(2)
-	n, err := node.Start(t.Context(), cfg, slog.New(slog.DiscardHandler), node.Deps{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := n.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
-	c := connect(t, address(0))
-	for tick := time.Tick(5 * time.Millisecond); c.Ready(t.Context()) != nil; {
-		<-tick
-	}
-	return c
-}
-
-func connect(t *testing.T, address string) *client.Client {
-	t.Helper()
-	c, err := client.New([]string{address}, client.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Close)
-	return c
-}
 
 // throughProxy returns a client whose requests go to handle, which may pass them on to the node of c.
 func throughProxy(t *testing.T, c *client.Client, handle func(w http.ResponseWriter, r *http.Request, body []byte, node http.Handler)) *client.Client {
@@ -72,7 +29,7 @@ func throughProxy(t *testing.T, c *client.Client, handle func(w http.ResponseWri
 		handle(w, r, body, proxy)
 	}))
 	t.Cleanup(server.Close)
-	return connect(t, server.URL)
+	return testnode.Connect(t, server.URL)
 }
 
 // siblingsOf returns the values of each key of a bucket.
@@ -105,19 +62,9 @@ func textsOf(t *testing.T, b *client.Bucket) map[string]string {
 	return out
 }
 
-// setProperties sets the properties of a bucket, given as JSON.
-func setProperties(t *testing.T, c *client.Client, bucket, properties string) {
+func setProperties(t *testing.T, b *client.Bucket, p client.Properties) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, c.Endpoints()[0]+"/buckets/"+bucket, strings.NewReader(properties))
-	if err != nil {
+	if _, err := b.SetProperties(t.Context(), p); err != nil {
 		t.Fatal(err)
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	if text, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK {
-		t.Fatalf("%s: %s", properties, text)
 	}
 }

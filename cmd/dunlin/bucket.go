@@ -1,0 +1,146 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"text/tabwriter"
+	"time"
+
+	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/backup"
+)
+
+type bucketCmd struct {
+	Ls   bucketLs   `cmd:"" help:"List the buckets with their properties."`
+	Show bucketShow `cmd:"" help:"Print the properties of a bucket as JSON."`
+	Set  bucketSet  `cmd:"" help:"Change properties of a bucket."`
+	Rm   bucketRm   `cmd:"" help:"Delete all keys of a bucket, and then its properties."`
+}
+
+type bucketLs struct {
+	nodes `embed:""`
+}
+
+type bucketShow struct {
+	nodes  `embed:""`
+	Bucket string `arg:"" help:"Name of the bucket."`
+}
+
+type bucketSet struct {
+	nodes      `embed:""`
+	Bucket     string   `arg:"" help:"Name of the bucket."`
+	Properties []string `arg:"" name:"name=value" help:"Such as conflict=lww ttl=24h. An empty value restores the default."`
+}
+
+type bucketRm struct {
+	nodes          `embed:""`
+	Bucket         string `arg:"" help:"Name of the bucket."`
+	KeepProperties bool   `help:"Only delete the keys."`
+	Yes            bool   `short:"y" help:"Do it without asking."`
+}
+
+// Run lists the buckets.
+func (c *bucketLs) Run(ctx context.Context, s *streams) error {
+	return c.with(ctx, func(ctx context.Context, cluster *client.Client) error {
+		buckets, missing, err := cluster.BucketProperties(ctx)
+		if err != nil {
+			return err
+		}
+		if len(missing) > 0 {
+			fmt.Fprintf(s.err, "buckets may be missing, because %s did not answer\n", strings.Join(missing, ", "))
+		}
+		tw := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)
+		fmt.Fprintln(tw, "BUCKET\tPROPERTIES")
+		for _, name := range slices.Sorted(maps.Keys(buckets)) {
+			maps.DeleteFunc(buckets[name], func(property string, value any) bool { return property == "bucket" || value == nil })
+			fmt.Fprintf(tw, "%s\t%s\n", name, backup.Describe(buckets[name]))
+		}
+		return tw.Flush()
+	})
+}
+
+// Run prints the properties.
+func (c *bucketShow) Run(ctx context.Context, s *streams) error {
+	return c.with(ctx, func(ctx context.Context, cluster *client.Client) error {
+		return printProperties(ctx, s, cluster.Bucket(c.Bucket))
+	})
+}
+
+func printProperties(ctx context.Context, s *streams, b *client.Bucket) error {
+	p, err := b.Properties(ctx)
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(s.out).Encode(p)
+}
+
+// Run changes the properties and prints the result.
+func (c *bucketSet) Run(ctx context.Context, s *streams) error {
+	change := client.Properties{}
+	for _, pair := range c.Properties {
+		name, text, ok := strings.Cut(pair, "=")
+		if !ok {
+			return fmt.Errorf("%q is no property; write name=value, such as ttl=24h", pair)
+		}
+		var value any // a number, true or false, or nil for the default
+		if text != "" && json.Unmarshal([]byte(text), &value) != nil {
+			value = text
+		}
+		change[name] = value
+	}
+	return c.with(ctx, func(ctx context.Context, cluster *client.Client) error {
+		everywhere, err := cluster.Bucket(c.Bucket).SetProperties(ctx, change)
+		if err != nil {
+			return err
+		}
+		if !everywhere {
+			fmt.Fprintln(s.err, "the change has not reached all nodes yet; dunlin status shows a change of n")
+		}
+		return printProperties(ctx, s, cluster.Bucket(c.Bucket))
+	})
+}
+
+// Run counts the keys, asks, and drops the bucket.
+func (c *bucketRm) Run(ctx context.Context, s *streams) error {
+	cluster, err := c.connect(ctx, client.Options{Tries: 10})
+	if err != nil {
+		return err
+	}
+	defer cluster.Close()
+	b := cluster.Bucket(c.Bucket)
+	var total int64
+	for _, err := range b.All(ctx, client.List{R: "quorum", Timeout: 30 * time.Second}) {
+		if err != nil {
+			return plain(err)
+		}
+		total++
+	}
+	fmt.Fprintf(s.out, "bucket %s has %s\n", c.Bucket, counted(total, "key"))
+	if !c.Yes {
+		if err := confirm(s); err != nil {
+			return err
+		}
+	}
+	var done atomic.Int64
+	_, end := showProgress(s.err, func() position {
+		return position{done.Load(), total, fmt.Sprintf("%d of %d keys", done.Load(), total)}
+	})
+	deleted, err := b.Drop(ctx, client.Drop{KeepProperties: c.KeepProperties, Progress: done.Store})
+	end()
+	fmt.Fprintf(s.out, "%s deleted\n", counted(deleted, "key"))
+	switch p, refused := errors.AsType[*client.Problem](err); {
+	case refused && p.Status == 405:
+		return errors.New("this node cannot drop a bucket; update it, or give the --url of a newer node")
+	case refused && p.Status < 500:
+		return err
+	case err != nil:
+		return fmt.Errorf("%w; the same command deletes the rest", plain(err))
+	}
+	return nil
+}

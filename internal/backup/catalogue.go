@@ -1,0 +1,154 @@
+package backup
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dunlindb/dunlin/client"
+)
+
+// catalogue reads the buckets with their properties, and the users.
+func (s *saver) catalogue(ctx context.Context) (Catalogue, error) {
+	cat := Catalogue{Format: format, Cluster: s.Cluster, Begun: time.Now().UTC(), Prefix: []byte(s.Prefix), Chosen: s.Buckets, Buckets: []Bucket{}}
+	listed, missing, err := s.client.BucketProperties(ctx)
+	switch {
+	case err != nil:
+		return cat, fmt.Errorf("listing the buckets: %w", err)
+	case len(missing) > 0:
+		return cat, fmt.Errorf("%s did not answer, so buckets or keys may be missing; start them, or remove them if they are lost", strings.Join(missing, ", "))
+	}
+	for _, name := range s.Buckets {
+		if listed[name] == nil {
+			return cat, fmt.Errorf("--bucket: there is no bucket %q that you may read; dunlin bucket ls lists them", name)
+		}
+	}
+	defaults, err := s.client.Bucket(rand.Text()).Properties(ctx) // no such bucket exists
+	if status(err) == http.StatusForbidden {
+		defaults, err = client.Properties{"r": "quorum", "w": "quorum", "conflict": "siblings"}, nil
+	}
+	if err != nil {
+		return cat, fmt.Errorf("reading the default properties: %w", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(listed)) {
+		if len(s.Buckets) == 0 || slices.Contains(s.Buckets, name) {
+			cat.Buckets = append(cat.Buckets, Bucket{name, differing(listed[name], defaults)})
+		}
+	}
+	if len(s.Buckets) == 0 {
+		cat.Users, err = s.users(ctx)
+	}
+	return cat, err
+}
+
+// differing returns the properties of p that have another value in base.
+func differing(p, base client.Properties) client.Properties {
+	out := client.Properties{}
+	for name, value := range p {
+		if name != "bucket" && name != "n_of_reads" && fmt.Sprint(value) != fmt.Sprint(base[name]) {
+			out[name] = value
+		}
+	}
+	return out
+}
+
+func (s *saver) users(ctx context.Context) ([]client.User, error) {
+	users, err := s.client.UsersWithHashes(ctx)
+	if status(err) == http.StatusBadRequest {
+		if users, err = s.client.Users(ctx); len(users) > 0 {
+			s.Note("users are saved without their tokens, because the node runs an older program")
+		}
+	}
+	switch status(err) {
+	case http.StatusForbidden:
+		s.Note("only the buckets that you may read are saved, and no users; for all, use the token of an admin")
+		return nil, nil
+	case http.StatusUnauthorized, http.StatusNotFound:
+		s.Note("users are not saved; if there are any, use the token of an admin")
+		return nil, nil
+	}
+	return users, err
+}
+
+// status returns the HTTP status of a refusal, and 0 for any other error.
+func status(err error) int {
+	if p, ok := errors.AsType[*client.Problem](err); ok {
+		return p.Status
+	}
+	return 0
+}
+
+// restoreUsers makes the users that do not exist. It leaves the others alone, so that it revives none of their tokens.
+func (r *restorer) restoreUsers(ctx context.Context, users []client.User) error {
+	if len(users) == 0 {
+		r.Note("the backup holds no users")
+	}
+	for _, u := range users {
+		switch _, err := r.client.RestoreUser(ctx, u); {
+		case err == nil:
+			r.result.Users++
+		case errors.Is(err, client.ErrUserExists):
+			r.Note(fmt.Sprintf("user %s exists and is left as it is", u.Name))
+		default:
+			return fmt.Errorf("user %s: %w", u.Name, err)
+		}
+	}
+	return nil
+}
+
+// restoreProperties gives an empty bucket its properties. Numbers of replicas that the cluster cannot have are left out.
+func (r *restorer) restoreProperties(ctx context.Context, name string, want client.Properties) error {
+	b := r.client.Bucket(name)
+	for _, replicas := range []bool{true, false} {
+		change := client.Properties{}
+		for property, value := range want {
+			if replicas == (property == "r" || property == "w" || property == "n") {
+				change[property] = value
+			}
+		}
+		err := setProperties(ctx, r.client, b, change)
+		if code := status(err); replicas && code >= 400 && code < 500 {
+			r.Note(fmt.Sprintf("bucket %s is left without %s: %v", name, Describe(change), err))
+		} else if err != nil {
+			return fmt.Errorf("bucket %s: setting %s: %w", name, Describe(change), err)
+		}
+	}
+	return nil
+}
+
+// setProperties waits until all live nodes use the properties. A node that did not would store values of another kind.
+func setProperties(ctx context.Context, c *client.Client, b *client.Bucket, p client.Properties) error {
+	if len(p) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
+	defer cancel()
+	for changing := false; ; {
+		everywhere, err := b.SetProperties(ctx, p)
+		if err == nil && p["n"] != nil { // the next bucket's n must wait for this change
+			t, unknown := c.Transfers(ctx)
+			changing = unknown == nil && t.Changing
+		}
+		if err != nil || everywhere && !changing {
+			return err
+		}
+		if err := sleep(ctx, 200*time.Millisecond); err != nil {
+			return fmt.Errorf("not all nodes have confirmed it; dunlin status shows them: %w", err)
+		}
+	}
+}
+
+// Describe returns properties as name=value, sorted by name.
+func Describe(p client.Properties) string {
+	var words []string
+	for _, name := range slices.Sorted(maps.Keys(p)) {
+		words = append(words, fmt.Sprintf("%s=%v", name, p[name]))
+	}
+	return strings.Join(words, " ")
+}

@@ -1,0 +1,273 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/bulk"
+)
+
+// Target is a place to which a backup is written.
+type Target interface {
+	// Append adds the part with the given number.
+	Append(ctx context.Context, number int, part []byte) error
+}
+
+// Store is a Target that can be read again, so that a backup in it is resumed and verified.
+type Store interface {
+	Target
+	Source // of the unfinished backup
+	// Truncate keeps the first parts, which have size bytes in all.
+	Truncate(ctx context.Context, parts int, size int64) error
+	// Commit marks the backup as finished.
+	Commit(ctx context.Context, info Info) error
+}
+
+// Observer receives the progress of a backup or restore. Its functions are called from one goroutine at a time.
+type Observer struct {
+	Begin    func(total int64) // the number of keys is known
+	Progress func(done Totals)
+	Note     func(text string)
+}
+
+// SaveOptions describe a backup.
+type SaveOptions struct {
+	Cluster string   // identifies the cluster, so that no other one continues the backup
+	Buckets []string // none: all, and the users
+	Prefix  string
+	R       string // replicas to hear for each key
+	Rate    int64  // bytes of values a second; 0: no limit
+	Restart bool   // discard an unfinished backup
+	Observer
+
+	partBytes int // 0: the constant
+}
+
+const pageTimeout = 30 * time.Second
+
+// saver is one run of Save.
+type saver struct {
+	SaveOptions
+	client *client.Client
+	target Target
+	packer *zstd.Encoder
+	info   Info // of the parts that are written
+
+	lines bytes.Buffer // of the next part
+	next  trailer
+}
+
+// Save writes a backup of the cluster. If target is a Store, Save continues an unfinished backup in it, and reads all
+// parts again before it commits them. c should repeat failed requests for as long as the caller wants to wait.
+func Save(ctx context.Context, c *client.Client, target Target, opt SaveOptions) (info Info, err error) {
+	if opt.partBytes == 0 {
+		opt.partBytes = partBytes
+	}
+	s := &saver{SaveOptions: opt, client: c, target: target}
+	if s.packer, err = newPacker(); err != nil {
+		return info, err
+	}
+	store, isStore := target.(Store)
+	if isStore {
+		if err := s.resume(ctx, store); err != nil {
+			return info, err
+		}
+	}
+	if s.next = s.info.last; s.next.Part == 0 {
+		if err := s.writeCatalogue(ctx); err != nil {
+			return info, err
+		}
+	}
+	if !s.next.Last {
+		if err := s.writeKeys(ctx); err != nil {
+			return s.info, err
+		}
+	}
+	if !isStore {
+		return s.info, nil
+	}
+	if info, err = Verify(ctx, store); err != nil {
+		return s.info, fmt.Errorf("reading the backup again: %w", err)
+	}
+	return info, store.Commit(ctx, info)
+}
+
+// resume cuts the store after its last whole part.
+func (s *saver) resume(ctx context.Context, store Store) error {
+	if s.Restart {
+		return store.Truncate(ctx, 0, 0)
+	}
+	info, err := scan(ctx, store, false, nil)
+	if _, damaged := errors.AsType[*DamageError](err); err != nil && !damaged {
+		return fmt.Errorf("reading the unfinished backup: %w; --restart discards it", err)
+	}
+	if info.last.Part > 0 {
+		if info.Cluster != s.Cluster || string(info.Prefix) != s.Prefix || fmt.Sprint(info.Chosen) != fmt.Sprint(s.Buckets) {
+			return errors.New("an unfinished backup of another cluster, --bucket or --prefix is in the way; finish it, or give --restart to discard it")
+		}
+		s.Note(fmt.Sprintf("continuing the backup of %s after %d keys; --restart begins a new one", info.Begun.Format(time.RFC3339), info.Keys))
+		s.info = info
+	}
+	return store.Truncate(ctx, s.info.last.Part, s.info.Size)
+}
+
+func (s *saver) writeCatalogue(ctx context.Context) (err error) {
+	if s.info.Catalogue, err = s.catalogue(ctx); err != nil {
+		return err
+	}
+	if err := appendLine(&s.lines, s.info.Catalogue); err != nil {
+		return err
+	}
+	s.next.Backup = rand.Text()
+	return s.endPart(ctx)
+}
+
+func (s *saver) endPart(ctx context.Context) error {
+	s.next.Part++
+	part, err := pack(s.packer, &s.lines, s.next)
+	if err == nil {
+		err = s.target.Append(ctx, s.next.Part, part)
+	}
+	if err != nil {
+		return err
+	}
+	s.lines.Reset()
+	s.info.Totals, s.info.Size, s.info.last = s.next.Total, s.info.Size+int64(len(part)), s.next
+	return nil
+}
+
+// page is a part of the listing of a bucket.
+type page struct {
+	bucket  string
+	entries []client.Entry
+}
+
+// list yields the keys after the position from, page by page.
+func (s *saver) list(ctx context.Context, from trailer, values bool, yield func(page) error) error {
+	for _, b := range s.info.Buckets {
+		opt := client.List{Prefix: s.Prefix, R: s.R, Values: values, Limit: 4000, Timeout: pageTimeout}
+		if b.Name < from.Bucket {
+			continue
+		} else if b.Name == from.Bucket {
+			opt.After = string(from.After)
+		}
+		for more := true; more; {
+			p, err := s.client.Bucket(b.Name).List(ctx, opt)
+			if err == nil && p.Degraded {
+				err = errors.New("too few replicas answer")
+			}
+			if err != nil {
+				return fmt.Errorf("bucket %s: %w", b.Name, err)
+			}
+			if err := yield(page{b.Name, p.Entries}); err != nil {
+				return err
+			}
+			opt.After, more = p.Next, p.Next != ""
+		}
+	}
+	return nil
+}
+
+// writeKeys writes the remaining keys and the last part. It reads one page ahead.
+func (s *saver) writeKeys(ctx context.Context) error {
+	from, total := s.next, s.info.Keys
+	err := s.list(ctx, from, false, func(p page) error {
+		total += int64(len(p.entries))
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	s.Begin(total)
+	pages := make(chan page)
+	group, running := errgroup.WithContext(ctx)
+	group.Go(func() error {
+		defer close(pages)
+		return s.list(running, from, true, func(p page) error {
+			select {
+			case pages <- p:
+				return nil
+			case <-running.Done():
+				return running.Err()
+			}
+		})
+	})
+	group.Go(func() error {
+		pace := newPacer(s.Rate)
+		for p := range pages {
+			if err := s.writePage(running, p); err != nil {
+				return err
+			}
+			s.Progress(s.next.Total)
+			if err := pace.wait(running, s.next.Total.Bytes-from.Total.Bytes); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	if s.lines.Len() > 0 {
+		if err := s.endPart(ctx); err != nil {
+			return err
+		}
+	}
+	s.next.Bucket, s.next.After, s.next.Last = "", nil, true
+	return s.endPart(ctx)
+}
+
+func (s *saver) writePage(ctx context.Context, p page) error {
+	for _, e := range p.entries {
+		r := bulk.Record{Bucket: p.bucket, Key: e.Key, Values: bulk.LiveValues(e)}
+		if len(r.Values) == 0 {
+			continue
+		}
+		if s.lines.Len() >= s.partBytes || s.lines.Len() > 0 && s.next.Bucket != p.bucket {
+			if err := s.endPart(ctx); err != nil {
+				return err
+			}
+		}
+		if err := appendLine(&s.lines, objectOf(r)); err != nil {
+			return err
+		}
+		s.next.Bucket, s.next.After = p.bucket, []byte(e.Key)
+		s.next.Total.Keys++
+		s.next.Total.Bytes += bulk.ValueBytes(r.Values)
+	}
+	return nil
+}
+
+// pacer keeps the average number of bytes a second at or below a rate.
+type pacer struct {
+	rate  int64 // 0: no limit
+	begun time.Time
+}
+
+func newPacer(rate int64) pacer { return pacer{rate, time.Now()} }
+
+// wait waits until the rate allows so many bytes since the beginning.
+func (p pacer) wait(ctx context.Context, bytes int64) error {
+	if p.rate == 0 {
+		return ctx.Err()
+	}
+	return sleep(ctx, time.Duration(float64(bytes)/float64(p.rate)*float64(time.Second))-time.Since(p.begun))
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	if d > 0 {
+		select {
+		case <-time.After(d):
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}

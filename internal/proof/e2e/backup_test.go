@@ -1,0 +1,195 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/bulk"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
+)
+
+// backedUp are the buckets of the test of backups, with their properties.
+var backedUp = map[string]client.Properties{
+	"plain": {}, "cache": {"conflict": "lww", "ttl": "24h"}, "pairs": {"n": 2, "session": true},
+	"counters": {"type": "counter"}, "sets": {"type": "set"}, "documents": {"type": "document"},
+}
+
+// withClient starts the nodes of a new cluster, and returns a client of all of them.
+func withClient(t *testing.T, nodes int) (*flock, *client.Client) {
+	f := newFlock(t, nodes)
+	f.start(f.nodes...)
+	f.ready(f.nodes...)
+	var urls []string
+	for _, p := range f.nodes {
+		urls = append(urls, p.url(""))
+	}
+	c, err := client.New(urls, client.Options{Tries: 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return f, c
+}
+
+func fillForBackup(t *testing.T, f *flock, c *client.Client) {
+	for name, p := range backedUp {
+		if _, err := c.Bucket(name).SetProperties(t.Context(), p); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f.settledAt(len(f.nodes), f.nodes...)
+	w := bulk.NewWriter(t.Context(), c, bulk.WriterOptions{NoTTL: true, W: "all"})
+	for i := range 9000 {
+		r := bulk.Record{Bucket: []string{"plain", "plain", "cache"}[i%3], Key: fmt.Sprintf("\xfe%d", i)}
+		if i < 100 {
+			r.Bucket = "pairs"
+		}
+		for j := range 1 + i%7/5 {
+			v := bulk.Value{Bytes: fmt.Appendf(make([]byte, i%2), "%1500d %d", i, j), ContentType: fmt.Sprint("text/v", j)}
+			if i%5 == 0 {
+				v.ContentEncoding, v.Expires = "gzip", time.Now().Add(time.Hour)
+			}
+			r.Values = append(r.Values, v)
+		}
+		if err := w.Write(t.Context(), r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range f.nodes {
+		want(t, 200, "POST", p.url("/kv/counters/k?add=-7"), "")
+		want(t, 204, "POST", p.url("/kv/sets/k"), fmt.Sprintf(`{"add":["<%s>"]}`, p.name))
+		want(t, 204, "PATCH", p.url("/kv/documents/k?ttl=1h"), fmt.Sprintf(`{"a":{%q:[1.50,null]}}`, p.name))
+	}
+}
+
+// holdings returns a line for the properties and for each value of a bucket.
+func holdings(t *testing.T, b *client.Bucket) []string {
+	t.Helper()
+	p, err := b.Properties(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	lines := []string{fmt.Sprint(p)}
+	for e, err := range b.All(t.Context(), client.List{Values: true, Timeout: time.Minute}) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, v := range bulk.LiveValues(e) {
+			lines = append(lines, fmt.Sprintf("%q %q %s %s %v", e.Key, v.Bytes, v.ContentType, v.ContentEncoding, v.Expires))
+		}
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+// Three nodes are backed up while a client writes. First the backup is killed, and then a node, which returns. Five nodes
+// restore the file.
+func TestBackupOfThreeNodesIsRestoredIntoFive(t *testing.T) {
+	tier.Heavy(t)
+	f, from := withClient(t, 3)
+	fillForBackup(t, f, from)
+	busy := func(i int) error {
+		_, err := from.Bucket("busy").Put(t.Context(), fmt.Sprint(i%50), fmt.Append(nil, i), client.Write{Replace: true})
+		return err
+	}
+	for i := range 50 {
+		if err := busy(i); err != nil {
+			t.Fatal(err)
+		}
+	}
+	writing, stop := context.WithCancel(t.Context())
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	defer stop()
+	writer.Go(func() {
+		for i := 0; writing.Err() == nil; i++ {
+			_ = busy(i) // it may fail while a node dies
+		}
+	})
+
+	path := filepath.Join(t.TempDir(), "backup")
+	var said output
+	start := func(bytes int64) *exec.Cmd {
+		cmd := exec.CommandContext(t.Context(), binary, "backup", path, "--rate", "3MiB", "--url", strings.Join(from.Endpoints(), ","))
+		cmd.Env, cmd.Stdout, cmd.Stderr = []string{"PATH=/"}, &said, &said
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		until(t, time.Minute, "the backup has grown", func() error {
+			if info, err := os.Stat(path + ".partial"); err != nil || info.Size() <= bytes {
+				return fmt.Errorf("not yet: %s", said.String())
+			}
+			return nil
+		})
+		return cmd
+	}
+	first := start(10_000)
+	if err := first.Process.Kill(); err != nil || first.Wait() == nil {
+		t.Fatalf("the backup was not killed: %v", err)
+	}
+	second := start(0)
+	f.signal(f.nodes[0], syscall.SIGKILL)
+	f.start(f.nodes[0])
+	if err := second.Wait(); err != nil || !strings.Contains(said.String(), "continuing the backup") {
+		t.Fatalf("%v: %s", err, said.String())
+	}
+	stop()
+	f.ready(f.nodes...)
+
+	_, to := withClient(t, 5)
+	if code, stdout, stderr := run(t, nil, "restore", path, "--url", to.Endpoints()[0]); code != 0 || strings.Contains(stderr, "note") {
+		t.Fatalf("exit code %d: %s%s", code, stdout, stderr)
+	}
+	for name := range backedUp {
+		if diff := cmp.Diff(holdings(t, from.Bucket(name)), holdings(t, to.Bucket(name))); diff != "" {
+			t.Errorf("%s: %.2000s", name, diff)
+		}
+	}
+	if lines := holdings(t, to.Bucket("busy")); len(lines) <= 50 {
+		t.Errorf("of 50 keys that were written all the time: %q", lines)
+	}
+}
+
+// A replica that was down during a drop revives no key.
+func TestADroppedBucketStaysEmpty(t *testing.T) {
+	tier.Heavy(t)
+	f, c := withClient(t, 3)
+	fillForBackup(t, f, c)
+	drop := func(names ...string) {
+		for _, name := range names {
+			if code, stdout, stderr := run(t, nil, "bucket", "rm", name, "--yes", "--url", c.Endpoints()[0]); code != 0 {
+				t.Fatalf("%s: %s%s", name, stdout, stderr)
+			}
+		}
+	}
+	drop("pairs")
+	f.settledAt(3, f.nodes...)
+	f.signal(f.nodes[2], syscall.SIGKILL)
+	drop("plain", "cache", "counters", "sets", "documents")
+	f.start(f.nodes[2])
+	f.ready(f.nodes...)
+	if code, stdout, stderr := run(t, nil, "repair", "--url", c.Endpoints()[2]); code != 0 {
+		t.Fatal(stdout, stderr)
+	}
+	for name := range backedUp {
+		wanted := strings.ReplaceAll(holdings(t, c.Bucket("unused"))[0], "unused", name)
+		if lines := holdings(t, c.Bucket(name)); !slices.Equal(lines, []string{wanted}) {
+			t.Errorf("%s: %.500q", name, lines[:min(len(lines), 3)])
+		}
+	}
+}
