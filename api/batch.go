@@ -51,7 +51,7 @@ func (a *api) batch(w http.ResponseWriter, r *http.Request, q web.Query) *web.Pr
 	out := newSpool(r, a.opt.MaxHeld, &a.spooled)
 	body := &timedBody{body: out.watch(r.Body), rc: rc, most: a.opt.BodyTimeout}
 	defer body.leave()
-	in := &lines{body: bufio.NewReaderSize(body, 64<<10), limit: a.lineLimit(), next: body.next}
+	in := &lines{body: bufio.NewReaderSize(body, batchBuffer), limit: a.lineLimit(), next: body.next}
 	under := newPipeline()
 	var answering sync.WaitGroup
 	answering.Go(func() { under.collect(out) })

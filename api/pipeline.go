@@ -20,6 +20,11 @@ const (
 	heaviest = 8
 	// weightBytes is the length of a line for which it takes one more share.
 	weightBytes = 8 << 10
+	// crowded is the number of admitted requests from which every line counts as heaviest. More at once would gain nothing, and
+	// would only make other clients wait.
+	crowded = 256
+	// batchBuffer is the size of the buffers for lines and for results.
+	batchBuffer = 16 << 10
 )
 
 // runBatch reads lines and starts their operations. The batch has one slot among the admitted requests. A further operation at once
@@ -40,7 +45,7 @@ func (a *api) runBatch(r *http.Request, in batchInput, q web.Query, under *pipel
 			continue
 		}
 		weight := min(1+len(line)/weightBytes, heaviest)
-		if o.op == "get" || returnBody {
+		if o.op == "get" || returnBody || a.admission.Working() >= crowded {
 			weight = heaviest
 		}
 		s := under.add(keyName{o.bucket, o.key}, weight)
@@ -142,7 +147,7 @@ func (s *step) finish(result resultJSON) {
 // collect writes the results into the spool, and closes it. If the client has gone, the spool refuses them and sendTo reports that.
 func (p *pipeline) collect(to *spool) {
 	defer to.close()
-	out := bufio.NewWriterSize(to, spoolChunk)
+	out := bufio.NewWriterSize(to, batchBuffer)
 	for s := range p.steps {
 		<-s.done
 		_, _ = out.Write(web.JSONLine(&s.result))

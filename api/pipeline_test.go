@@ -47,3 +47,26 @@ func TestBatchConcurrency(t *testing.T) {
 		})
 	}
 }
+
+// An import sends several batches at once. Together they leave most slots to other clients.
+func TestManyBatchesLeaveRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const batches = 8
+		w := newWorld(t, Options{})
+		release := make(chan struct{})
+		w.kv.block = func(context.Context) { <-release }
+		for b := range batches {
+			var body strings.Builder
+			for i := range batchWindow {
+				fmt.Fprintf(&body, `{"op":"put","value":"v","bucket":"b","key":"k%d-%d"}`+"\n", b, i)
+			}
+			go w.handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", "/batch", strings.NewReader(body.String())))
+			synctest.Wait()
+		}
+		if n := int(w.flight()); n < crowded || n > crowded+batches*(1+batchWindow/heaviest) {
+			t.Errorf("%d slots are taken", n)
+		}
+		close(release)
+		synctest.Wait()
+	})
+}
