@@ -132,6 +132,9 @@ func (s *putShell) look(ctx context.Context) (got GetResult, begin time.Time, er
 // catchUpWith merges what a read found into the copy that the write will be minted into, if that copy alone shows the client's
 // request to be applied: the copy then holds a value that the other replicas saw replaced, and have forgotten since.
 func (s *putShell) catchUpWith(ctx context.Context, got GetResult, since int64) error {
+	if got.Object.IsZero() {
+		return nil // there is nothing to merge
+	}
 	target := s.hintTarget()
 	own, err := s.c.ownCopy(s.key, target != (ring.NodeID{}))
 	if err != nil {

@@ -315,6 +315,9 @@ func (s *putShell) await(ctx context.Context) (PutResult, error) {
 	if err == nil {
 		s.noteAnswered()
 	}
+	for len(s.answers) > 0 { // under load, the last answer has often come already; that saves a goroutine
+		s.take(<-s.answers)
+	}
 	if s.core.anyPending() {
 		op := s.op
 		op.hold()
