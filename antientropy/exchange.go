@@ -156,7 +156,7 @@ func (x *exchange) compareRoots(ctx context.Context, shared []int) ([]int, error
 			x.notReady++
 			continue
 		}
-		pt := &part{id: p, marked: mark != 0, since: since, want: x.s.wants(x.e, p, mark)}
+		pt := &part{id: p, marked: mark != 0 && !x.s.tooSoonToClear(x.e, mark), since: since, want: x.s.wants(x.e, p, mark)}
 		pt.filled, pt.zero = pt.want && m.settled, pt.want && sum == replica.Sum{}
 		pt.verify = pt.filled && !pt.zero && x.e.Narrowed(p, x.s.deps.Self) && !x.s.fills.counts(x, pt)
 		x.parts[p] = pt

@@ -33,12 +33,12 @@ const (
 // scrub, finds it again.
 type healQueue struct {
 	mu      sync.Mutex
-	waiting map[replica.Key]struct{}
+	waiting map[replica.Key]time.Time // since when
 	wake    chan struct{}
 }
 
 func newHealQueue() *healQueue {
-	return &healQueue{waiting: make(map[replica.Key]struct{}), wake: make(chan struct{}, 1)}
+	return &healQueue{waiting: make(map[replica.Key]time.Time), wake: make(chan struct{}, 1)}
 }
 
 // add reports whether the key is in the queue.
@@ -46,8 +46,8 @@ func (q *healQueue) add(k replica.Key) bool {
 	q.mu.Lock()
 	_, known := q.waiting[k]
 	room := len(q.waiting) < maxHeals
-	if room {
-		q.waiting[k] = struct{}{}
+	if room && !known {
+		q.waiting[k] = time.Now()
 	}
 	q.mu.Unlock()
 	if known {
@@ -64,6 +64,15 @@ func (q *healQueue) remove(k replica.Key) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	delete(q.waiting, k)
+}
+
+func (q *healQueue) waited(k replica.Key) time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if since, ok := q.waiting[k]; ok {
+		return time.Since(since)
+	}
+	return 0
 }
 
 func (q *healQueue) keys() []replica.Key {
@@ -163,6 +172,9 @@ func (s *Syncer) healOne(ctx context.Context, e *ring.Epochs, queued replica.Key
 	k.Partition = e.Partition(k.Bucket, k.Key) // which may have another number by now
 	if !e.Holds(k.Partition, s.deps.Self) {
 		s.heals.remove(queued)
+		return
+	}
+	if s.tooSoonToHeal(e, queued) {
 		return
 	}
 	others := s.healers(e, k.Partition)

@@ -17,6 +17,7 @@ type Syncer struct {
 	metrics  *metrics
 	pace     *pacer
 	courtesy *clientPriority
+	began    time.Time
 	marks    *tracker
 	fills    *fillTracker
 	heals    *healQueue
@@ -50,7 +51,7 @@ func New(deps Deps, opt Options) (*Syncer, error) {
 		return nil, err
 	}
 	s := &Syncer{
-		deps: deps, opt: opt, log: deps.Log, metrics: newMetrics(deps.Registry),
+		deps: deps, opt: opt, log: deps.Log, metrics: newMetrics(deps.Registry), began: time.Now(),
 		pace: &pacer{perSecond: opt.BytesPerSecond}, courtesy: newClientPriority(deps.Load), marks: newTracker(), fills: newFillTracker(), heals: newHealQueue(), repairs: newRepairs(),
 		slots: make(chan struct{}, opt.AtOnce), wake: make(chan struct{}, 1),
 		seenMarks: make(map[int]uint64), peers: make(map[ring.NodeID]*peerState), recounted: make(map[int]time.Time),

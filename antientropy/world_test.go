@@ -63,7 +63,8 @@ type worldOptions struct {
 	nodes, partitions, n int
 	members              int // of the first layout; 0: all nodes
 	opt                  Options
-	idle                 bool // start nothing in the background
+	strong               []string // buckets
+	idle                 bool     // start nothing in the background
 }
 
 func newWorld(t testing.TB, o worldOptions) *world {
@@ -74,7 +75,7 @@ func newWorld(t testing.TB, o worldOptions) *world {
 		o.n = 3
 	}
 	w := &world{t: t, down: map[ring.NodeID]bool{}, alone: map[*ring.Ring]*ring.Epochs{}}
-	l := ring.Layout{Epoch: 1, Cluster: "test", ClusterID: [16]byte{7}, Partitions: o.partitions, N: o.n}
+	l := ring.Layout{Epoch: 1, Cluster: "test", ClusterID: [16]byte{7}, Partitions: o.partitions, N: o.n, Strong: o.strong}
 	for i := range o.nodes {
 		id := ring.NodeID{byte(i + 1)}
 		if o.members == 0 || i < o.members {

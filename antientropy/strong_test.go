@@ -1,0 +1,31 @@
+package antientropy
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/dunlindb/dunlin/internal/register"
+	"github.com/dunlindb/dunlin/internal/replica"
+)
+
+func TestStrongKeysAreHealedOnlyAfterTheirVotesHaveEnded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, worldOptions{nodes: 3, partitions: 8, strong: []string{"b"}, opt: Options{Interval: time.Second, ScrubEvery: -1}})
+		k, record, store := w.key(1), w.nodes[0], w.nodes[1]
+		w.writeAll(k, "v")
+		record.damage(k)
+		record.s.Heal(k)
+		store.store.setMark(k.Partition, replica.MarkDamaged)
+		check := func(damaged bool) {
+			got, err := record.store.Get(k)
+			if mark, _ := store.store.Marks(k.Partition); err != nil || (got.Corrupt || got.Incomplete) != damaged || (mark != 0) != damaged {
+				t.Errorf("record %+v, %v, mark %d; want damaged: %v", got, err, mark, damaged)
+			}
+		}
+		time.Sleep(register.HealAfter - time.Millisecond)
+		check(true)
+		time.Sleep(2 * healEvery)
+		check(false)
+	})
+}
