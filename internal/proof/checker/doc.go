@@ -16,5 +16,6 @@
 //   - A dot names one value for ever.
 //   - In a bucket with the lww policy one value wins, and none that is older than another one for certain.
 //   - A counter, set or document holds each change once. A removal takes what its read must see, and nothing that came later.
+//   - A key of a strong bucket is linearizable. Its versions grow, and a value lasts for its ttl.
 //   - In the end all replicas of a key are equal, no hint is left, and no tombstone where those are reaped.
 package checker

@@ -23,6 +23,8 @@ type Options struct {
 	Reaped bool `json:"reaped,omitempty"`
 	// Skew is the most by which any two clocks of nodes differed, also at different times.
 	Skew time.Duration `json:"skew,omitempty"`
+	// Jump is the most by which one node's clock has jumped, all its jumps together.
+	Jump time.Duration `json:"jump,omitempty"`
 }
 
 // Note is something that happened in a run and is not judged, such as a fault.
@@ -64,6 +66,7 @@ type History struct {
 	Title      string
 	Options    Options
 	Operations []*Operation
+	Strong     []*StrongOp // requests for keys of strong buckets
 	Notes      []Note
 	Breaches   []Violation
 	// Losses are disks that were lost for good. Of what was acknowledged, only what nobody else need have had may be gone.
@@ -123,6 +126,7 @@ type line struct {
 	Title     string     `json:"title,omitempty"`
 	Options   *Options   `json:"options,omitempty"`
 	Operation *Operation `json:"operation,omitempty"`
+	Strong    *StrongOp  `json:"strong,omitempty"`
 	Note      *Note      `json:"note,omitempty"`
 	Breach    *Violation `json:"breach,omitempty"`
 	Loss      *Loss      `json:"loss,omitempty"`
@@ -142,6 +146,9 @@ func (h *History) Write(w io.Writer) error {
 	}
 	for _, o := range h.Operations {
 		lines = append(lines, line{Operation: o})
+	}
+	for _, o := range h.Strong {
+		lines = append(lines, line{Strong: o})
 	}
 	for i := range h.Breaches {
 		lines = append(lines, line{Breach: &h.Breaches[i]})
@@ -177,6 +184,8 @@ func Read(r io.Reader) (*History, error) {
 			h.Title, h.Options = l.Title, *l.Options
 		case l.Operation != nil:
 			h.Operations = append(h.Operations, l.Operation)
+		case l.Strong != nil:
+			h.Strong = append(h.Strong, l.Strong)
 		case l.Note != nil:
 			h.Notes = append(h.Notes, *l.Note)
 		case l.Breach != nil:

@@ -13,22 +13,23 @@ type Rule string
 
 // The rules. See the package comment.
 const (
-	Lost          Rule = "lost"           // an acknowledged write is gone and nothing covered it
-	Vanished      Rule = "vanished"       // a value that was read is gone and nothing covered it
-	Invented      Rule = "invented"       // a value was read that nobody wrote
-	NotNone       Rule = "not none"       // a write that was said to have stored nothing was read
-	Twice         Rule = "twice"          // one write became two siblings, or was counted twice
-	CameBack      Rule = "came back"      // an overwritten or deleted value is there in the end
-	Beside        Rule = "beside"         // a value was shown beside the write that replaced it
-	Unread        Rule = "unread"         // a strict read missed an acknowledged strict write
-	Stale         Rule = "stale"          // a read showed what a write had replaced that it had to see
-	Forgotten     Rule = "forgotten"      // a read in a session missed what the session had written or read
-	DotReused     Rule = "dot reused"     // one dot named two values
-	Several       Rule = "several"        // an lww bucket showed more than one value
-	Diverged      Rule = "diverged"       // replicas differ in the end
-	HintLeft      Rule = "hint left"      // hints wait in the end
-	TombstoneLeft Rule = "tombstone left" // a tombstone was not reaped
-	Breach        Rule = "breach"         // a client was answered what no answer may be
+	Lost            Rule = "lost"             // an acknowledged write is gone and nothing covered it
+	Vanished        Rule = "vanished"         // a value that was read is gone and nothing covered it
+	Invented        Rule = "invented"         // a value was read that nobody wrote
+	NotNone         Rule = "not none"         // a write that was said to have stored nothing was read
+	Twice           Rule = "twice"            // one write became two siblings, or was counted twice
+	CameBack        Rule = "came back"        // an overwritten or deleted value is there in the end
+	Beside          Rule = "beside"           // a value was shown beside the write that replaced it
+	Unread          Rule = "unread"           // a strict read missed an acknowledged strict write
+	Stale           Rule = "stale"            // a read showed what a write had replaced that it had to see
+	Forgotten       Rule = "forgotten"        // a read in a session missed what the session had written or read
+	DotReused       Rule = "dot reused"       // one dot named two values
+	Several         Rule = "several"          // an lww bucket showed more than one value
+	NotLinearizable Rule = "not linearizable" // no order of a strong key's requests explains their answers
+	Diverged        Rule = "diverged"         // replicas differ in the end
+	HintLeft        Rule = "hint left"        // hints wait in the end
+	TombstoneLeft   Rule = "tombstone left"   // a tombstone was not reaped
+	Breach          Rule = "breach"           // a client was answered what no answer may be
 )
 
 // Violation is one broken promise.
@@ -86,7 +87,7 @@ func (h *History) Judge() []Violation {
 	for _, o := range h.Operations {
 		of(o.name(), o.Bucket).add(o)
 	}
-	out := slices.Clone(h.Breaches)
+	out := slices.Concat(h.Breaches, h.judgeStrong())
 	for name, f := range h.Final.Keys {
 		of(name, "")
 		out = append(out, f.judge(name, h.Options.Reaped)...)
