@@ -43,8 +43,9 @@ type entry struct {
 	corrupt    bool   // it could not when the batch began
 	old        loaded // what it was when the batch began; without the record
 	dirty      bool
-	weight     int // of what it adds to the frame
-	index      int // and to the transaction
+	news       bool // the batch changes its siblings
+	weight     int  // of what it adds to the frame
+	index      int  // and to the transaction
 	was        tally
 	header     record.Header   // once it is in the transaction
 	value      []byte          // then, as long as the transaction is
@@ -348,6 +349,7 @@ func (b *batch) change(e *entry, r vclock.Record) error {
 			return err
 		}
 	}
+	e.news = e.news || !slices.EqualFunc(e.rec.Siblings, r.Siblings, func(s, t vclock.Sibling) bool { return s.Dot == t.Dot })
 	e.rec, e.digest, e.dirty, e.old.outlined = r, vclock.Digest{}, true, false
 	if !r.IsZero() {
 		e.digest = r.Digest(e.k.Bucket, e.k.Key)

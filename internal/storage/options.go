@@ -73,6 +73,9 @@ type Options struct {
 	// Corrupt is called when a read or a recount meets a record that cannot be read, or a hint for it, and when a read meets an
 	// incomplete record: once for each time. It must not wait, and may be called before Open returns. nil: nobody wants to know.
 	Corrupt func(replica.Key)
+	// Changed is called when a commit has changed the siblings of a key, and reads show that. Hints are left out. It must not wait.
+	// nil: nobody wants to know.
+	Changed func(bucket, key string)
 	// Alone reports whether no other node can hold anything of a key. A client's write then replaces a record that cannot be read. It
 	// must not wait. nil: others always may.
 	Alone func(replica.Key) bool
@@ -129,6 +132,9 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	if o.Corrupt == nil {
 		o.Corrupt = func(replica.Key) {}
+	}
+	if o.Changed == nil {
+		o.Changed = func(string, string) {}
 	}
 	if o.Alone == nil {
 		o.Alone = func(replica.Key) bool { return false }

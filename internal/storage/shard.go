@@ -123,6 +123,9 @@ drain:
 	}
 	b.settle(err)
 	b.settleRegisters()
+	if err == nil {
+		b.report()
+	}
 	b.answer(err)
 	sh.memory = b.txn.again()
 	b.end()
@@ -192,6 +195,15 @@ func (b *batch) answer(err error) {
 			o.then(o)
 		} else {
 			o.done <- struct{}{}
+		}
+	}
+}
+
+// report names the keys whose siblings the batch has changed.
+func (b *batch) report() {
+	for _, e := range b.entries.list {
+		if e.news && !e.hint {
+			b.sh.s.opt.Changed(e.k.Bucket, e.k.Key)
 		}
 	}
 }
