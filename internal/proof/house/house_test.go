@@ -54,6 +54,7 @@ var floors = map[string]int{
 	"hinted":                    4,
 	"antientropy":               4,
 	"internal/reaper":           4,
+	"internal/watch":            4,
 	"internal/lifecycle":        5,
 	"internal/kv":               5,
 	"api":                       6,
@@ -101,7 +102,7 @@ var owners = map[string][]string{
 	"github.com/wcharczuk/go-chart":       {"internal/proof/loadgen", "internal/proof/bench"},
 	"github.com/minio":                    {"internal/backup"},
 	"go.yaml.in/yaml":                     {"internal/config"},
-	"github.com/prometheus/client_golang": {"api", "api/admin", "coordinator", "hinted", "antientropy", "internal/reaper", "internal/strong", "internal/storage", "internal/node"},
+	"github.com/prometheus/client_golang": {"api", "api/admin", "coordinator", "hinted", "antientropy", "internal/reaper", "internal/strong", "internal/watch", "internal/storage", "internal/node"},
 }
 
 // pure packages know no network, no disk and no randomness of their own.
