@@ -29,6 +29,11 @@ func (c *Cluster) Plan(req epochs.Request) (now, then *ring.Ring, err error) {
 	return e.Newest(), then, err
 }
 
+// StrongAtRisk lists the strong buckets that may lose acknowledged writes if next, a planned layout, follows the live ones.
+func (c *Cluster) StrongAtRisk(next ring.Layout) ([]string, error) {
+	return epochs.StrongAtRisk(c.live().Layouts, next)
+}
+
 // Apply makes the change: it is decided when Apply returns, and goes on in the background; Progress says how far. Errors
 // are Plan's and Change's.
 func (c *Cluster) Apply(ctx context.Context, req epochs.Request) (ring.Layout, error) {
@@ -39,13 +44,17 @@ func (c *Cluster) Apply(ctx context.Context, req epochs.Request) (ring.Layout, e
 		return ring.Layout{}, epochs.Refuse("a node joins by itself: start it with a member among its seeds")
 	}
 	return c.Change(ctx, req.String(), func(_ ring.Layout, live []ring.Layout) (ring.Layout, error) {
-		return c.planner().Next(req, live)
+		next, err := c.planner().Next(req, live)
+		if err == nil && !req.AtRisk {
+			err = epochs.KeepsStrong(live, next)
+		}
+		return next, err
 	})
 }
 
 // planner returns a Planner that sees other nodes as this node does.
 func (c *Cluster) planner() epochs.Planner {
-	p := epochs.Planner{Self: c.cfg.Self, Name: c.cfg.Name, Alive: c.Alive, Newcomer: c.newcomer}
+	p := epochs.Planner{Self: c.cfg.Self, Name: c.cfg.Name, Alive: c.Alive, Votes: c.votes, Newcomer: c.newcomer}
 	_, _ = rand.Read(p.Lineage[:]) // never fails
 	return p
 }

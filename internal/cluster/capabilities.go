@@ -24,10 +24,12 @@ const (
 	CapTypes
 	// CapPackedContexts: the program reads the packed form of a context.
 	CapPackedContexts
+	// CapStrong: the program reads layouts with strong buckets, and the node syncs its writes, so it may vote on their keys.
+	CapStrong
 )
 
 // AllCapabilities are those of this program.
-const AllCapabilities = CapRetries | CapBucketSessions | CapReadWhere | CapHoldRemovals | CapTypes | CapPackedContexts
+const AllCapabilities = CapRetries | CapBucketSessions | CapReadWhere | CapHoldRemovals | CapTypes | CapPackedContexts | CapStrong
 
 // commonCapabilities is what all members of a snapshot can do.
 type commonCapabilities struct {
@@ -63,6 +65,14 @@ func (c *Cluster) Lacking(want Capabilities) (out []ring.NodeID) {
 		}
 	}
 	return out
+}
+
+// votes reports whether a node, which need not be a member, is known to have CapStrong.
+func (c *Cluster) votes(id ring.NodeID) bool {
+	seen := c.accepted.latest()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.capabilitiesOf(id, seen)&CapStrong != 0
 }
 
 // compareCapabilities finds anew what all members can do.

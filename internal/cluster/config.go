@@ -71,7 +71,8 @@ type Config struct {
 	// Transport replaces memberlist's sockets on GossipBind.
 	Transport memberlist.Transport
 
-	// Hide takes capabilities from what this node says of its program, so that others take it for an older one. For tests.
+	// Hide takes capabilities from what this node says of its program, so that others take it for an older one. A node that
+	// does not sync its writes hides CapStrong.
 	Hide Capabilities
 	// Replace: take the place of the member that has this node's name and does not answer.
 	Replace bool

@@ -155,6 +155,9 @@ func (c *Cluster) alone(l ring.Layout) time.Duration {
 func (c *Cluster) admit(l ring.Layout, live []ring.Layout, joins []joinRequest) (ring.Layout, error) {
 	change := ring.Change{Replace: map[ring.NodeID]ring.Member{}}
 	for _, j := range joins {
+		if err := c.planner().MayAdmit(l, j.member); err != nil {
+			return ring.Layout{}, err
+		}
 		old, taken := c.namesake(j.member.Name, l, live)
 		switch {
 		case !taken:
@@ -178,7 +181,11 @@ func (c *Cluster) admit(l ring.Layout, live []ring.Layout, joins []joinRequest) 
 	if len(live) > 1 && len(change.Remove) > 0 {
 		change = ring.Change{Remove: change.Remove}
 	}
-	return l.Next(change)
+	next, err := l.Next(change)
+	if err != nil {
+		return ring.Layout{}, err
+	}
+	return next, epochs.KeepsStrong(live, next)
 }
 
 // namesake finds the member of a name. One that leaves counts only if it does not answer: then the leave waits for it.

@@ -23,6 +23,7 @@ func planner(self, dead string) Planner {
 	return Planner{
 		Self: id(self), Name: self, Lineage: [16]byte{7},
 		Alive:    func(n ring.NodeID) bool { return !strings.Contains(dead, string(n[:1])) },
+		Votes:    func(ring.NodeID) bool { return true },
 		Newcomer: func(string) (*Newcomer, error) { return nil, nil },
 	}
 }

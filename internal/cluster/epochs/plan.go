@@ -15,6 +15,8 @@ type Planner struct {
 	Name string
 	// Alive reports whether a node answers now.
 	Alive func(ring.NodeID) bool
+	// Votes reports whether a node is known to be able to vote on the keys of strong buckets.
+	Votes func(ring.NodeID) bool
 	// Newcomer returns the live node with the given name, or nil. An error says why the name is ambiguous.
 	Newcomer func(name string) (*Newcomer, error)
 	// Lineage is the id that a forced removal gets. It must be random.
@@ -39,7 +41,7 @@ func (p Planner) Next(req Request, live []ring.Layout) (ring.Layout, error) {
 		return planJoin(req, newest)
 	}
 	if req.Action == ActionBucket {
-		return planBucket(req, newest)
+		return p.bucket(req, live)
 	}
 	if req.Action == ActionRemove && req.Force {
 		return p.Force(strings.Split(req.Node, ","), live)
@@ -98,22 +100,33 @@ func (p Planner) cancel(newest ring.Layout, live []ring.Layout) (ring.Layout, er
 	same := back
 	same.Epoch = newest.Epoch
 	if same.Hash() == newest.Hash() {
+		if len(live) == 2 && len(newest.Strong) > len(live[0].Strong) {
+			return ring.Layout{}, Refuse("epoch %d makes a bucket strong, which cannot be taken back", newest.Epoch)
+		}
 		return ring.Layout{}, Refuse("epoch %d takes the change back already", newest.Epoch)
 	}
 	return back, nil
 }
 
-// planBucket gives a bucket another number of replicas. It refuses more replicas than members, which the ring would
-// silently reduce.
-func planBucket(req Request, newest ring.Layout) (ring.Layout, error) {
+// bucket gives a bucket another number of replicas, or makes it strong, or both. It refuses more replicas than members, which the
+// ring would silently reduce.
+func (p Planner) bucket(req Request, live []ring.Layout) (ring.Layout, error) {
+	newest := live[len(live)-1]
+	change := ring.Change{BucketN: map[string]int{req.Bucket: req.N}}
+	if req.Strong && !slices.Contains(newest.Strong, req.Bucket) {
+		if err := p.mayBecomeStrong(live); err != nil {
+			return ring.Layout{}, err
+		}
+		change.Strong = []string{req.Bucket}
+	}
 	known := slices.ContainsFunc(newest.Buckets, func(b ring.BucketN) bool { return b.Bucket == req.Bucket })
 	switch n := len(newest.Members); {
-	case req.N > n:
+	case req.N > n && req.N != newest.NFor(req.Bucket):
 		return ring.Layout{}, Refuse("n=%d needs as many members, there are %d: %s", req.N, n, strings.Join(memberNames(newest), ", "))
 	case !known && len(newest.Buckets) == ring.MaxBucketN && req.N != 0 && req.N != newest.N:
 		return ring.Layout{}, Refuse("%d buckets have an n of their own already, which is the most", ring.MaxBucketN)
 	}
-	return newest.Next(ring.Change{BucketN: map[string]int{req.Bucket: req.N}})
+	return newest.Next(change)
 }
 
 func planJoin(req Request, newest ring.Layout) (ring.Layout, error) {
@@ -144,6 +157,9 @@ func (p Planner) replace(old ring.Member, newest ring.Layout, live []ring.Layout
 		return newest.Next(ring.Change{Remove: []ring.NodeID{old.ID}})
 	}
 	m := ring.Member{ID: n.ID, Name: old.Name, Zone: cmp.Or(n.Zone, old.Zone), Weight: n.Weight}
+	if err := p.MayAdmit(newest, m); err != nil {
+		return ring.Layout{}, err
+	}
 	return newest.Next(ring.Change{Replace: map[ring.NodeID]ring.Member{old.ID: m}, Remove: []ring.NodeID{old.ID}})
 }
 

@@ -17,7 +17,7 @@ const (
 	ActionReplace Action = "replace" // a waiting node takes the place of the member whose name it has
 	ActionUpdate  Action = "update"  // another weight or zone
 	ActionCancel  Action = "cancel"  // return to the layout before the change that is under way
-	ActionBucket  Action = "bucket"  // another number of replicas of a bucket's keys
+	ActionBucket  Action = "bucket"  // another number of replicas of a bucket's keys, or the bucket becomes strong
 )
 
 // Request is an action and its arguments.
@@ -28,10 +28,15 @@ type Request struct {
 	Zone   *string // ActionUpdate, ActionJoin; nil: unchanged
 	Bucket string  // ActionBucket
 	N      int     // ActionBucket: the number of replicas, 0: the cluster's
+	Strong bool    // ActionBucket: the bucket becomes strong
+	AtRisk bool    // ActionRemove, ActionReplace: the operator accepts that strong buckets may lose writes
 	Force  bool    // ActionRemove: a majority is lost, and the remaining members go on alone
 }
 
 func (req Request) String() string {
+	if req.Strong {
+		return "strong bucket " + req.Bucket
+	}
 	if req.Action == ActionBucket {
 		return fmt.Sprintf("n=%d of bucket %s", req.N, req.Bucket)
 	}
