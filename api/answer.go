@@ -74,6 +74,9 @@ func (s shown) headers(h http.Header) {
 	if s.Degraded {
 		h.Set(headerDegraded, "fewer replicas were heard than asked for, the others are down; the value may be stale")
 	}
+	if s.Fence != 0 {
+		h.Set(headerFence, strconv.FormatUint(s.Fence, 10))
+	}
 	if s.Token != "" {
 		h.Set(headerContext, s.Token)
 	}
@@ -96,8 +99,18 @@ func (s shown) valueHeaders(h http.Header) {
 	s.headers(h)
 	s.validators(h, asItIs)
 	h["Content-Security-Policy"] = sandboxed
-	h.Set(headerDot, v.Dot.String())
+	if dot := dotOf(v); dot != "" {
+		h.Set(headerDot, dot)
+	}
 	setProperties(h, v)
+}
+
+// dotOf names the write that made a value. The value of a strong key has no dot.
+func dotOf(v *vclock.Sibling) string {
+	if v.Dot == (vclock.Dot{}) {
+		return ""
+	}
+	return v.Dot.String()
 }
 
 // setProperties sets what a value was written with.
@@ -253,7 +266,7 @@ type valueJSON struct {
 
 func valueOf(v *vclock.Sibling) valueJSON {
 	value, encoding := text(v.Value)
-	j := valueJSON{Dot: v.Dot.String(), Value: &value, Encoding: encoding, Modified: modified(v.Stamp), Expires: expires(v)}
+	j := valueJSON{Dot: dotOf(v), Value: &value, Encoding: encoding, Modified: modified(v.Stamp), Expires: expires(v)}
 	j.ContentType, j.ContentEncoding = mediaOf(v)
 	return j
 }

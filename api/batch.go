@@ -107,6 +107,12 @@ func (a *api) checkBatch(q web.Query, n replicas) *web.Problem {
 	if _, p := a.reading(q, props, n); p != nil {
 		return p
 	}
+	if _, p := wantsStrong(q); p != nil {
+		return p
+	}
+	if _, p := strongOptionsOf(q); p != nil {
+		return p
+	}
 	_, p := a.writing(q, props, n)
 	return p
 }

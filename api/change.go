@@ -21,7 +21,7 @@ func (a *api) post(w http.ResponseWriter, r *http.Request, q web.Query) *web.Pro
 	if !adds {
 		return a.changeByBody(w, r, q, crdt.Set)
 	}
-	wr, p := a.writeOf(r, q, false)
+	wr, p := a.writeOf(w, r, q, false)
 	if p != nil {
 		return p
 	}
@@ -43,7 +43,7 @@ func (a *api) patch(w http.ResponseWriter, r *http.Request, q web.Query) *web.Pr
 
 // changeByBody answers a request whose body is a change of the type t.
 func (a *api) changeByBody(w http.ResponseWriter, r *http.Request, q web.Query, t crdt.Type) *web.Problem {
-	wr, p := a.writeOf(r, q, false)
+	wr, p := a.writeOf(w, r, q, false)
 	if p != nil {
 		return p
 	}

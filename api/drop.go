@@ -33,7 +33,7 @@ type droppedJSON struct {
 // dropBucket deletes the keys of a bucket one by one, so that their tombstones keep a returning replica from reviving them.
 // It begins no further page after half of the timeout, and answers 202 then. The properties go last: the deletes need them.
 func (a *api) dropBucket(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
-	l, p := a.listingOf(r, q)
+	l, p := a.listingOf(w, r, q)
 	if p != nil {
 		return p
 	}

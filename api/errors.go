@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -8,6 +9,7 @@ import (
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/strong"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -44,6 +46,9 @@ func (a *api) failure(err error, write bool) *web.Problem {
 			return p
 		}
 	}
+	if failed, ok := errors.AsType[*strong.Error](err); ok {
+		return a.strongFailure(failed, write)
+	}
 	var q *coordinator.QuorumError
 	if errors.As(err, &q) {
 		return a.quorumFailure(q, write)
@@ -62,7 +67,7 @@ func (a *api) writeFailure(err error) *web.Problem {
 		p.Acks, p.Siblings = acks(failed.Acks, failed.N), failed.Siblings
 		return p.NothingStored()
 	}
-	if p := changeRefusal(err); p != nil {
+	if p := cmp.Or(strongRefusal(err), changeRefusal(err)); p != nil {
 		return p.NothingStored()
 	}
 	if errors.Is(err, kv.ErrSessionUnsure) {

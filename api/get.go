@@ -17,6 +17,9 @@ func (a *api) get(w http.ResponseWriter, r *http.Request, q web.Query) *web.Prob
 	if p != nil {
 		return p
 	}
+	if p := t.checkKind(w.Header(), q); p != nil {
+		return p
+	}
 	c, p := a.reading(q, t.Props, t.replicas)
 	if p != nil {
 		return p

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"net/http"
 	"net/url"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/dunlindb/dunlin/api/web"
@@ -20,7 +21,7 @@ type page struct {
 }
 
 func (a *api) list(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
-	l, p := a.listingOf(r, q)
+	l, p := a.listingOf(w, r, q)
 	if p != nil {
 		return p
 	}
@@ -58,13 +59,19 @@ func (a *api) list(w http.ResponseWriter, r *http.Request, q web.Query) *web.Pro
 	return web.WriteJSON(w, http.StatusOK, pg.document())
 }
 
-func (a *api) listingOf(r *http.Request, q web.Query) (l kv.Listing, p *web.Problem) {
+func (a *api) listingOf(w http.ResponseWriter, r *http.Request, q web.Query) (l kv.Listing, p *web.Problem) {
 	bucket, p := web.BucketOf(r)
 	if p != nil {
 		return l, p
 	}
 	t, p := a.target(bucket, "")
 	if p != nil {
+		return l, p
+	}
+	if t.Strong && q.Value("r") == "quorum" { // which is how every strong bucket is listed
+		q = slices.DeleteFunc(slices.Clone(q), func(p web.Parameter) bool { return p.Name == "r" })
+	}
+	if p = t.checkKind(w.Header(), q); p != nil {
 		return l, p
 	}
 	if p = untraced(q); p != nil {
@@ -155,6 +162,7 @@ type resultJSON struct {
 	*keyText
 	Context      string        `json:"context,omitempty"`
 	ETag         string        `json:"etag,omitempty"`
+	Fence        uint64        `json:"fence,omitempty"`
 	valueJSON                  // if there is one; of several, only Modified
 	Siblings     []siblingJSON `json:"siblings,omitempty"`
 	SiblingCount int           `json:"sibling_count,omitempty"` // live ones, where more than one
@@ -189,6 +197,9 @@ func (s shown) json() resultJSON {
 // bare renders the fields that an answer to a single request has in its headers.
 func (s shown) bare() resultJSON {
 	r := resultJSON{Context: s.Token, Node: s.node, Acks: acks(s.Acks, s.N), Degraded: s.Degraded}
+	if s.Fence != 0 {
+		r.ETag, r.Fence = `"`+s.Version+`"`, s.Fence
+	}
 	if n := len(s.Live); n > 1 {
 		r.SiblingCount = n
 	}

@@ -27,7 +27,13 @@ func (a *api) operate(r *http.Request, o operation, q web.Query) (res resultJSON
 	if p != nil {
 		return refused(p)
 	}
+	if q, p = t.lineQuery(q); p != nil {
+		return refused(p)
+	}
 	if o.op == "get" {
+		if len(o.params) > 0 {
+			return failed(web.BadParameter(o.params[0].Name, "a get has no "+o.params[0].Name))
+		}
 		if o.value != nil {
 			return failed(web.BadParameter("value", "a get has no value"))
 		}
@@ -86,8 +92,11 @@ func (a *api) operateWrite(ctx context.Context, wr write) resultJSON {
 
 // writeOfOperation makes a checked write of a line.
 func (a *api) writeOfOperation(o operation, t target, q web.Query) (wr write, p *web.Problem) {
-	if wr, p = a.newWrite(t, q); p != nil {
+	if wr, p = a.newWrite(t, append(o.params, q...)); p != nil {
 		return wr, p
+	}
+	if _, own := o.params.Get("since"); !own && o.idempotency == nil {
+		wr.Since = nil // that of the URL is for the lines that have an idempotency_key
 	}
 	wr.Delete = o.op == "delete"
 	if o.idempotency != nil {

@@ -34,6 +34,8 @@ type operation struct {
 	idempotency *string
 
 	add, remove, patch json.RawMessage // of a change; nil: not given
+
+	params web.Query // since, min and max, which take precedence over the parameters of the URL
 }
 
 func (o operation) hasChange() bool { return o.add != nil || o.remove != nil || o.patch != nil }
@@ -41,7 +43,7 @@ func (o operation) hasChange() bool { return o.add != nil || o.remove != nil || 
 // operationFields are the names that a line may have.
 var operationFields = [...]string{
 	"add", "bucket", "content_encoding", "content_type", "context", "encoding", "expires", "idempotency_key", "key", "key_encoding",
-	"op", "patch", "remove", "value",
+	"max", "min", "op", "patch", "remove", "since", "value",
 }
 
 // parseOperation reads a line and checks what is the same for all operations.
@@ -106,6 +108,12 @@ func (o *operation) setJSON(name string, value json.RawMessage) bool {
 		o.remove = value
 	case "patch":
 		o.patch = value
+	case "since", "min", "max": // a number, or its text
+		s, quoted := web.ParseString(value)
+		if !quoted {
+			s = string(value)
+		}
+		o.params = append(o.params, web.Parameter{Name: name, Value: s})
 	default:
 		return false
 	}

@@ -14,13 +14,13 @@ import (
 
 // The parameters of each sort of request.
 var (
-	readParams = []string{"r", "pr", "sloppy", "timeout", "trace", "session"}
+	readParams = []string{"r", "pr", "sloppy", "timeout", "trace", "session", "consistency"}
 	getParams  = append(slices.Clone(readParams), "max_staleness")
 	// r is what a write reads first: for a delete without a context, a precondition, replace, an Idempotency-Key.
-	deleteParams = []string{"w", "dw", "pw", "r", "sloppy", "timeout", "trace", "session"}
+	deleteParams = []string{"w", "dw", "pw", "r", "sloppy", "timeout", "trace", "session", "consistency", "since"}
 	createParams = append(slices.Clone(deleteParams), "ttl", "returnbody")
 	putParams    = append(slices.Clone(createParams), "replace")
-	postParams   = append(slices.Clone(putParams), "add")
+	postParams   = append(slices.Clone(putParams), "add", "min", "max")
 	listParams   = append(slices.Clone(readParams), "prefix", "after", "limit", "values")
 	batchParams  = append(without(putParams, "session"), "pr")
 )

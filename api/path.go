@@ -6,6 +6,7 @@ import (
 	"net/url"
 
 	"github.com/dunlindb/dunlin/api/web"
+	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -60,6 +61,11 @@ func (a *api) target(bucket, key string) (target, *web.Problem) {
 		return t, web.NewProblem(http.StatusServiceUnavailable, "not-ready", "no layout is known yet")
 	}
 	t.Ring, t.replicas = e.Reading(), replicasOf(e, bucket)
+	if t.Strong = e.Base().Strong(bucket); t.Strong {
+		t.Props = buckets.Properties{R: "quorum", W: "quorum", TTL: t.Props.TTL, Session: t.Props.Session} // it ignores the others
+	} else if e.Newest().Strong(bucket) {
+		return t, web.NewProblem(http.StatusServiceUnavailable, "not-ready", "the bucket is becoming strong, which needs every member; /cluster/transfers shows whom it waits for")
+	}
 	return t, nil
 }
 

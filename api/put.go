@@ -13,6 +13,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/register"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -24,11 +25,17 @@ type write struct {
 	session *clientSession // nil: none
 }
 
-// preconditionChecked is in the answer to every conditional write.
-const preconditionChecked = "checked, not atomic"
+// adds reports whether the write adds to a number.
+func (wr *write) adds() bool { return wr.Change == crdt.Counter }
+
+// The answer to every conditional write says how its conditions were judged.
+const (
+	preconditionChecked = "checked, not atomic"
+	preconditionAtomic  = "atomic"
+)
 
 func (a *api) put(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
-	wr, p := a.writeOf(r, q, false)
+	wr, p := a.writeOf(w, r, q, false)
 	if p != nil {
 		return p
 	}
@@ -53,7 +60,7 @@ func (a *api) store(w http.ResponseWriter, r *http.Request, wr write) *web.Probl
 }
 
 func (a *api) remove(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
-	wr, p := a.writeOf(r, q, false)
+	wr, p := a.writeOf(w, r, q, false)
 	if p != nil {
 		return p
 	}
@@ -63,7 +70,7 @@ func (a *api) remove(w http.ResponseWriter, r *http.Request, q web.Query) *web.P
 
 // create answers POST of a bucket: a PUT of a fresh key.
 func (a *api) create(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
-	wr, p := a.writeOf(r, q, true)
+	wr, p := a.writeOf(w, r, q, true)
 	if p != nil {
 		return p
 	}
@@ -76,6 +83,9 @@ func (a *api) create(w http.ResponseWriter, r *http.Request, q web.Query) *web.P
 			res.write(w, r, http.StatusCreated)
 			return
 		}
+		if wr.Strong {
+			res.validators(w.Header(), asItIs)
+		}
 		w.WriteHeader(http.StatusCreated)
 	})
 }
@@ -83,11 +93,15 @@ func (a *api) create(w http.ResponseWriter, r *http.Request, q web.Query) *web.P
 // newWrite returns a write of the target with the options of the query.
 func (a *api) newWrite(t target, q web.Query) (write, *web.Problem) {
 	c, p := a.writing(q, t.Props, t.replicas)
-	return write{Write: kv.Write{Target: t.Target, WriteOptions: c.WriteOptions}, timeout: c.timeout}, p
+	if p != nil {
+		return write{}, p
+	}
+	o, p := strongOptionsOf(q)
+	return write{Write: kv.Write{Target: t.Target, WriteOptions: c.WriteOptions, StrongOptions: o}, timeout: c.timeout}, p
 }
 
 // writeOf reads all parts of a write except the value. If fresh is set, the path has no key and the write gets a new one.
-func (a *api) writeOf(r *http.Request, q web.Query, fresh bool) (wr write, p *web.Problem) {
+func (a *api) writeOf(w http.ResponseWriter, r *http.Request, q web.Query, fresh bool) (wr write, p *web.Problem) {
 	idempotency, p := idempotencyOf(r.Header)
 	if p != nil {
 		return wr, p
@@ -99,6 +113,9 @@ func (a *api) writeOf(r *http.Request, q web.Query, fresh bool) (wr write, p *we
 		t, p = a.targetOf(r)
 	}
 	if p != nil {
+		return wr, p
+	}
+	if p = t.checkKind(w.Header(), q); p != nil {
 		return wr, p
 	}
 	if wr, p = a.newWrite(t, q); p != nil {
@@ -136,6 +153,9 @@ func (a *api) freshTarget(r *http.Request, idempotencyKey string) (target, *web.
 
 // takeContext reads the context that a client sent back.
 func (wr *write) takeContext(token string) *web.Problem {
+	if wr.Strong {
+		return strongRefusal(kv.ErrStrongContext)
+	}
 	var err error
 	wr.Context, err = vclock.ParseToken(token, wr.Scope())
 	if err == nil {
@@ -189,7 +209,9 @@ func (wr *write) takeContentType(given, coding string) (p *web.Problem) {
 
 // finish does the write and answers. When the write was acknowledged and the headers are set, finish calls done.
 func (a *api) finish(w http.ResponseWriter, r *http.Request, wr write, done func(shown)) *web.Problem {
-	if wr.Conditions.Given() {
+	if wr.Conditions.Given() && wr.Strong {
+		w.Header().Set(headerPrecondition, preconditionAtomic)
+	} else if wr.Conditions.Given() {
 		w.Header().Set(headerPrecondition, preconditionChecked)
 	}
 	res, p := a.write(r.Context(), wr)
@@ -206,6 +228,9 @@ func (a *api) finish(w http.ResponseWriter, r *http.Request, wr write, done func
 
 // write does a checked write, of a single request or of a line of a batch.
 func (a *api) write(ctx context.Context, wr write) (shown, *web.Problem) {
+	if p := wr.checkStrongOptions(); p != nil {
+		return shown{}, p.NothingStored()
+	}
 	ctx, cancel := a.timeouts.Working(ctx, wr.timeout)
 	defer cancel()
 	wr.Session, wr.Trace = wr.session.state(), traceOf(ctx)
@@ -214,7 +239,9 @@ func (a *api) write(ctx context.Context, wr write) (shown, *web.Problem) {
 		return a.show(res, wr.session), nil
 	}
 	p := a.writeFailure(err)
-	if p.Outcome == coordinator.None && wr.IdempotencyKey != "" && p.Status != http.StatusBadRequest && !errors.Is(err, vclock.ErrIDReused) {
+	_, refused := errors.AsType[*kv.RefusedError](err)
+	final := refused && wr.Since != nil || errors.Is(err, vclock.ErrIDReused) || errors.Is(err, register.ErrIDReused)
+	if p.Outcome == coordinator.None && wr.IdempotencyKey != "" && p.Status != http.StatusBadRequest && !final {
 		p.Detail += "; nothing was stored by this attempt, which says nothing about an earlier one with the same Idempotency-Key"
 	}
 	return shown{}, p

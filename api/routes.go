@@ -106,7 +106,7 @@ var routes = []route{
 		summary: "let a node leave", handler: unconditional(administer(admin.Change("leave")))},
 	{method: "POST", path: "/cluster/remove/{node}", params: []string{"timeout", "force", "at_risk"}, right: right{toCluster, access.Admin},
 		summary: "remove a node that is lost", handler: unconditional(administer(admin.Change("remove")))},
-	{method: "POST", path: "/cluster/replace/{node}", params: []string{"timeout"}, right: right{toCluster, access.Admin},
+	{method: "POST", path: "/cluster/replace/{node}", params: []string{"timeout", "at_risk"}, right: right{toCluster, access.Admin},
 		summary: "replace a node", handler: unconditional(administer(admin.Change("replace")))},
 	{method: "POST", path: "/cluster/update/{node}", params: []string{"timeout", "weight", "zone"}, right: right{toCluster, access.Admin},
 		summary: "change the weight or the zone of a node", handler: unconditional(administer(admin.Change("update")))},

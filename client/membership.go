@@ -19,6 +19,9 @@ type Change struct {
 	// the number of partitions that the plan of it names.
 	Force  bool
 	AtRisk int
+	// LoseStrong, of remove and replace, accepts that the buckets in the plan's StrongAtRisk may lose acknowledged writes. It needs
+	// AtRisk, too.
+	LoseStrong bool
 	// Bucket and N, of bucket: its number of replicas becomes N; 0: the cluster's. A PUT of its properties makes the change.
 	Bucket string
 	N      int
@@ -36,6 +39,8 @@ type Plan struct {
 	Lost       []int       `json:"partitions_lost"`    // of these, none answers
 	Costs      []string    `json:"costs"`              // in words: what is worse after the change
 	Nodes      []PlanShare `json:"nodes"`
+	// StrongAtRisk names the strong buckets in which some keys lose a majority of their replicas.
+	StrongAtRisk []string `json:"strong_buckets_at_risk,omitempty"`
 }
 
 // PlanShare is what a change would do to one node, in partitions.
@@ -108,7 +113,7 @@ func (c *Client) Apply(ctx context.Context, ch Change) (epoch uint64, err error)
 		path += "/" + url.PathEscape(ch.Node)
 	}
 	q := ch.query()
-	if ch.Force {
+	if ch.Force || ch.LoseStrong {
 		q.Set("at_risk", strconv.Itoa(ch.AtRisk))
 	}
 	a, err := c.do(ctx, &request{method: http.MethodPost, path: path, query: q})

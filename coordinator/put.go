@@ -197,6 +197,8 @@ func (c *Coordinator) coordinate(ctx context.Context, k replica.Key, req PutRequ
 	defer func() { s.op.release() }() // its last round's
 	s.beginRound()
 	switch {
+	case op.epochs.Newest().Strong(req.Bucket): // the write began before the bucket was strong, and would replace a register's state
+		return PutResult{}, c.putError(op.epochs, s.core, NotReady, None, "the bucket has just become strong; send the write again")
 	case op.epochs.Base().IsPrimary(s.key.Partition, c.deps.Self) != primary:
 		return PutResult{}, &attemptError{failure{word: wordEpoch, detail: "the primaries of the key have changed", certain: true}}
 	case s.core.impossible():

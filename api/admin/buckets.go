@@ -19,16 +19,17 @@ type propertiesJSON struct {
 	Bucket string `json:"bucket"`
 	N      int    `json:"n"`
 	// ReadN is the old n, which reads use while n is being changed.
-	ReadN    int     `json:"n_of_reads,omitempty"`
-	R        string  `json:"r"`
-	W        string  `json:"w"`
-	Conflict string  `json:"conflict"`
-	TTL      *string `json:"ttl"` // null: values do not expire
-	Session  bool    `json:"session,omitempty"`
-	Type     string  `json:"type,omitempty"`
+	ReadN       int     `json:"n_of_reads,omitempty"`
+	R           string  `json:"r"`
+	W           string  `json:"w"`
+	Conflict    string  `json:"conflict"`
+	TTL         *string `json:"ttl"` // null: values do not expire
+	Session     bool    `json:"session,omitempty"`
+	Type        string  `json:"type,omitempty"`
+	Consistency string  `json:"consistency,omitempty"`
 	// Missing, in a 202, names the live members that have not confirmed the change yet.
 	Missing []string `json:"missing,omitempty"`
-	// Epoch, in a 202, is the epoch of the layout that changes n. Progress is the path to watch.
+	// Epoch, in a 202, is the epoch of the layout that changes n or consistency. Progress is the path to watch.
 	Epoch    uint64 `json:"epoch,omitempty"`
 	Progress string `json:"progress,omitempty"`
 	// Cost, in a 202, says what gets worse with the new n.
@@ -41,6 +42,9 @@ func (a *API) properties(bucket string) propertiesJSON {
 	j := propertiesJSON{
 		Bucket: bucket, N: e.Newest().Layout().NFor(bucket), R: cmp.Or(p.R, a.deps.R), W: cmp.Or(p.W, a.deps.W),
 		Conflict: p.Conflict(), Session: p.Session, Type: string(p.Type),
+	}
+	if e.Newest().Strong(bucket) {
+		j.Consistency, j.Conflict, j.Type = strong, buckets.Properties{}.Conflict(), ""
 	}
 	if now := e.Reading().Layout().NFor(bucket); now != j.N {
 		j.ReadN = now
@@ -57,7 +61,7 @@ func (a *API) ListBuckets(w http.ResponseWriter, r *http.Request, _ web.Query) *
 	ctx, cancel := a.deps.Timeouts.Working(r.Context(), a.deps.DefaultTimeout)
 	defer cancel()
 	held, heard := a.deps.Buckets.Held(ctx)
-	names := slices.Concat(a.deps.Buckets.Names(), held)
+	names := slices.Concat(a.deps.Buckets.Names(), held, a.deps.Epochs().Newest().Layout().Strong)
 	slices.Sort(names)
 	doc := struct {
 		Buckets []propertiesJSON `json:"buckets"`
@@ -134,7 +138,7 @@ func (a *API) PutBucket(w http.ResponseWriter, r *http.Request, q web.Query) *we
 	if p != nil {
 		return p
 	}
-	patch, n, p := a.parsePatch(body, bucket)
+	patch, to, p := a.parsePatch(body, bucket)
 	if p != nil {
 		return p
 	}
@@ -143,9 +147,12 @@ func (a *API) PutBucket(w http.ResponseWriter, r *http.Request, q web.Query) *we
 	}
 	ctx, cancel := a.deps.Timeouts.Working(r.Context(), timeout)
 	defer cancel()
-	epoch, cost, p := a.changeN(r.WithContext(ctx), bucket, n) // first: it may be refused, with nothing done
+	epoch, cost, p := a.place(r.WithContext(ctx), bucket, to) // first: it may be refused, with nothing done
 	if p != nil {
 		return p
+	}
+	if to.strong && !a.awaitStrong(ctx, bucket) && epoch == 0 {
+		epoch = a.deps.Epochs().Newest().Epoch() // an earlier request has begun the change
 	}
 	var missing []ring.NodeID
 	if patch != (buckets.Patch{}) || epoch == 0 {
@@ -158,8 +165,11 @@ func (a *API) PutBucket(w http.ResponseWriter, r *http.Request, q web.Query) *we
 	}
 	j := a.properties(bucket)
 	if epoch > 0 {
-		if j.N != *n { // this node is not prepared for it yet
-			j.N, j.ReadN = *n, j.N
+		if to.n != nil && j.N != *to.n { // this node is not prepared for it yet
+			j.N, j.ReadN = *to.n, j.N
+		}
+		if to.strong {
+			j.Consistency = strong
 		}
 		j.Epoch, j.Progress, j.Cost = epoch, web.Link(r, "/cluster/transfers"), cost
 		w.Header().Set("Location", j.Progress)
@@ -174,22 +184,33 @@ func (a *API) PutBucket(w http.ResponseWriter, r *http.Request, q web.Query) *we
 	return web.WriteJSON(w, http.StatusOK, j)
 }
 
-// changeN asks the members to decide on a new n. It returns the epoch of the decision and the cost of the new n in words. If the
-// bucket has this n already, nothing is decided and the epoch is 0. All members take part in the change, and no other one can be made
-// meanwhile, so the right to the bucket is not enough.
-func (a *API) changeN(r *http.Request, bucket string, n *int) (epoch uint64, cost string, p *web.Problem) {
-	l := a.deps.Epochs().Newest().Layout()
-	if n == nil || *n == l.NFor(bucket) {
+// place asks the members to decide on a new n, or that the bucket is strong. It returns the epoch of the decision and the cost of the
+// new n in words. If the bucket is so already, nothing is decided and the epoch is 0. All members take part in the change, and no other
+// one can be made meanwhile, so the right to the bucket is not enough.
+func (a *API) place(r *http.Request, bucket string, to placement) (epoch uint64, cost string, p *web.Problem) {
+	newest := a.deps.Epochs().Newest()
+	l := newest.Layout()
+	c := MemberChange{Action: "bucket", Bucket: bucket, N: l.NFor(bucket), Strong: to.strong && !newest.Strong(bucket)}
+	property := "consistency"
+	if to.n != nil && *to.n != c.N {
+		property, cost = "n", FewerReplicas("keys of this bucket", min(c.N, len(l.Members)), *to.n, len(l.Members))
+		c.N = *to.n
+	} else if !c.Strong {
 		return 0, "", nil
 	}
 	if p := a.deps.Judge(r, access.Admin, access.Everything); p != nil {
-		return 0, "", p.About("n")
+		return 0, "", p.About(property)
 	}
-	epoch, err := a.deps.Membership.Apply(r.Context(), MemberChange{Action: "bucket", Bucket: bucket, N: *n})
+	if c.Strong {
+		if p := a.checkUnused(r.Context(), bucket); p != nil {
+			return 0, "", p
+		}
+	}
+	epoch, err := a.deps.Membership.Apply(r.Context(), c)
 	if err != nil {
-		return 0, "", changeProblem(err).About("n")
+		return 0, "", changeProblem(err).About(property)
 	}
-	return epoch, FewerReplicas("keys of this bucket", min(l.NFor(bucket), len(l.Members)), *n, len(l.Members)), nil
+	return epoch, cost, nil
 }
 
 func (a *API) bucketFailure(err error) *web.Problem {

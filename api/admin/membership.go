@@ -42,6 +42,8 @@ type MemberChange struct {
 	Force  bool    // of remove: Node is a comma list, a majority is lost, and the remaining members go on alone
 	Bucket string  // of bucket: its number of replicas becomes N
 	N      int
+	Strong bool // of bucket: it becomes strong
+	AtRisk bool // of remove and replace: the operator accepts that strong buckets may lose writes
 }
 
 // Transfers is the progress of a change of the members.
@@ -149,7 +151,7 @@ func Change(action string) Handler {
 		if p != nil {
 			return p
 		}
-		if p := a.checkForced(r.Context(), q, &c); p != nil {
+		if p := a.checkRisk(r.Context(), q, &c); p != nil {
 			return p
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), timeout)
@@ -167,10 +169,14 @@ func Change(action string) Handler {
 	}
 }
 
-// checkForced allows a forced removal only if the operator has seen the plan: at_risk must be the number of partitions at risk in it.
-func (a *API) checkForced(ctx context.Context, q web.Query, c *MemberChange) (p *web.Problem) {
-	if c.Force, p = q.Boolean("force", false); p != nil || !c.Force {
+// checkRisk allows a forced removal, or one that endangers a strong bucket, only if the operator has seen the plan: at_risk must be
+// the number of partitions at risk in it.
+func (a *API) checkRisk(ctx context.Context, q web.Query, c *MemberChange) (p *web.Problem) {
+	if c.Force, p = q.Boolean("force", false); p != nil {
 		return p
+	}
+	if removes := c.Action == "remove" || c.Action == "replace"; !c.Force && !(removes && a.deps.Epochs().Newest().HasStrong()) {
+		return nil
 	}
 	said, p := q.Number("at_risk", -1, 0, ring.MaxNumbered)
 	if p != nil {
@@ -180,7 +186,11 @@ func (a *API) checkForced(ctx context.Context, q web.Query, c *MemberChange) (p 
 	if err != nil {
 		return changeProblem(err)
 	}
-	if said != len(plan.AtRisk) {
+	if c.AtRisk = len(plan.StrongAtRisk) > 0; c.AtRisk && !c.Force && said != len(plan.AtRisk) {
+		return web.NewProblem(http.StatusConflict, "membership", fmt.Sprintf("keys of the strong bucket %s would lose a majority of their replicas, and with it acknowledged writes. "+
+			"Bring a member back. If they are all stopped for good, go on with at_risk=%d", plan.StrongAtRisk[0], len(plan.AtRisk))).About("at_risk")
+	}
+	if c.Force && said != len(plan.AtRisk) {
 		return web.NewProblem(http.StatusConflict, "membership", fmt.Sprintf("a forced removal loses data: of %d partitions fewer replicas are left than a quorum, of %d none. Look at /cluster/plan?action=remove&node=%s&force=true, and go on with at_risk=%d",
 			len(plan.AtRisk), len(plan.Lost), c.Node, len(plan.AtRisk))).About("at_risk")
 	}

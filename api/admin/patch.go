@@ -12,9 +12,16 @@ import (
 // maxN is the highest number of replicas that a key may have.
 const maxN = 15
 
-// parsePatch reads the JSON object of a PUT. null sets a property back to its default. If n is not named, it is nil.
-func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, n *int, p *web.Problem) {
-	l := a.deps.Epochs().Newest().Layout()
+// placement holds the properties of a PUT that are part of the layout.
+type placement struct {
+	n      *int // nil: not named
+	strong bool // the PUT says that the bucket is strong
+}
+
+// parsePatch reads the JSON object of a PUT. null sets a property back to its default.
+func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, to placement, p *web.Problem) {
+	newest := a.deps.Epochs().Newest()
+	l := newest.Layout()
 	fields := map[string]json.RawMessage{}
 	if p := web.ParseObject("the body", body, func(name string, value json.RawMessage) *web.Problem {
 		if _, twice := fields[name]; twice {
@@ -26,14 +33,14 @@ func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, n *int, p
 		if p.Parameter == "" {
 			p.Detail += `; send one such as {"ttl":"24h"}`
 		}
-		return c, nil, p
+		return c, to, p
 	}
 	replicas := l.NFor(bucket)
 	if value, named := fields["n"]; named {
-		if n, p = numberOfReplicas(value, l.N); p != nil {
-			return c, nil, p
+		if to.n, p = numberOfReplicas(value, l.N); p != nil {
+			return c, to, p
 		}
-		replicas = *n
+		replicas = *to.n
 	}
 	for name, value := range fields {
 		var p *web.Problem
@@ -53,6 +60,8 @@ func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, n *int, p
 			if err := json.Unmarshal(value, c.Session); err != nil { // null: the default, which is false
 				p = web.BadParameter(name, "session is true or false")
 			}
+		case "consistency":
+			to.strong, p = consistencyProperty(value, newest.Strong(bucket))
 		case "n":
 		case "bucket":
 			var s *string
@@ -60,16 +69,21 @@ func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, n *int, p
 				p = web.BadParameter(name, "the body names another bucket than the path")
 			}
 		default:
-			p = web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown property %q; there are r, w, conflict, type, ttl, session and n", web.Shorten(name)))
+			p = web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown property %q; there are r, w, consistency, conflict, type, ttl, session and n", web.Shorten(name)))
 		}
 		if p != nil {
-			return c, nil, p
+			return c, to, p
 		}
 	}
-	if n != nil {
-		p = a.fitsN(bucket, c, *n)
+	switch {
+	case newest.Strong(bucket):
+		p = fitsStrong(c, buckets.Properties{}) // it ignores what was set while it became strong
+	case to.strong:
+		p = fitsStrong(c, a.deps.Buckets.Get(bucket))
+	case to.n != nil:
+		p = a.fitsN(bucket, c, *to.n)
 	}
-	return c, n, p
+	return c, to, p
 }
 
 // fitsN refuses an n that is less than the bucket's r or w after the change.

@@ -18,11 +18,11 @@ func (a *API) ResetBucket(r *http.Request, bucket string, timeout time.Duration)
 	}
 	nulls := map[string]any{}
 	for name := range fields {
-		if name != "bucket" && name != "n_of_reads" {
+		if name != "bucket" && name != "n_of_reads" && name != "consistency" { // a strong bucket stays strong
 			nulls[name] = nil
 		}
 	}
-	patch, n, p := a.parsePatch(web.JSONLine(nulls), bucket)
+	patch, to, p := a.parsePatch(web.JSONLine(nulls), bucket)
 	if p != nil {
 		return nil, p
 	}
@@ -37,6 +37,6 @@ func (a *API) ResetBucket(r *http.Request, bucket string, timeout time.Duration)
 	}
 	ctx, cancel = a.deps.Timeouts.Working(r.Context(), timeout)
 	defer cancel()
-	_, _, p = a.changeN(r.WithContext(ctx), bucket, n)
+	_, _, p = a.place(r.WithContext(ctx), bucket, to)
 	return missing, p
 }

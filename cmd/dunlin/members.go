@@ -116,7 +116,7 @@ func (c *changeFlags) change(ctx context.Context, s *streams, ch client.Change) 
 	if err != nil {
 		return err
 	}
-	ch.AtRisk = len(plan.AtRisk)
+	ch.AtRisk, ch.LoseStrong = len(plan.AtRisk), len(plan.StrongAtRisk) > 0
 	if !c.Yes {
 		if err := confirm(s); err != nil {
 			return err
@@ -171,6 +171,10 @@ func showPlan(ctx context.Context, w io.Writer, cluster *client.Client, ch clien
 		showLoss(w, p)
 	} else if len(p.AtRisk) > 0 {
 		fmt.Fprintf(w, "AT RISK: of %d partitions fewer old replicas answer than a quorum; what only the others acknowledged is lost: %s\n", len(p.AtRisk), partitions(p.AtRisk))
+	}
+	if len(p.StrongAtRisk) > 0 {
+		fmt.Fprintf(w, "AT RISK: these strong buckets may lose acknowledged writes, and give a lock or a version twice: %s\n", strings.Join(p.StrongAtRisk, ", "))
+		fmt.Fprintln(w, "Go on only if all removed members are stopped for good.")
 	}
 	return p, nil
 }

@@ -65,14 +65,15 @@ func Delete(t Type) Change { return Change{typ: t, op: opDelete} }
 // ParseAdd returns the change that adds a decimal integer, such as "5" or "-2", to a counter. Space around it is ignored, since
 // that is what a plus sign in a URL becomes. Errors wrap ErrMalformed or ErrOverflow.
 func ParseAdd(amount string) (Change, error) {
-	n, err := parseCount(amount)
+	n, err := ParseCount(amount)
 	if err != nil {
 		return Change{}, err
 	}
 	return Change{typ: Counter, amount: n}, nil
 }
 
-func parseCount(text string) (int64, error) {
+// ParseCount reads a decimal number from -MaxCount to MaxCount. Errors wrap ErrMalformed or ErrOverflow.
+func ParseCount(text string) (int64, error) {
 	text = strings.TrimSpace(text)
 	n, err := strconv.ParseInt(text, 10, 64)
 	switch {
@@ -154,7 +155,7 @@ func ParsePatch(body []byte) (Change, error) { return parseDocument(body, opUpda
 func ParseValue(t Type, body []byte) (Change, error) {
 	switch t {
 	case Counter:
-		n, err := parseCount(string(bytes.TrimPrefix(body, byteOrderMark)))
+		n, err := ParseCount(string(bytes.TrimPrefix(body, byteOrderMark)))
 		if err != nil {
 			return Change{}, err
 		}

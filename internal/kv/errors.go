@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/dunlindb/dunlin/internal/crdt"
+	"github.com/dunlindb/dunlin/internal/register"
 )
 
 // After each error of this file, the attempt has stored nothing.
@@ -14,6 +15,26 @@ var ErrSessionUnsure = errors.New("too few replicas answer to tell whether they 
 
 // ErrContext refuses a write with a context in a bucket that has a type.
 var ErrContext = errors.New("a bucket with a type takes no context")
+
+// Errors of writes that a strong bucket does not take.
+var (
+	ErrStrongContext = errors.New("a strong bucket takes no context")
+	ErrStrongDate    = errors.New("a strong bucket takes no date as the condition of a write")
+	ErrStrongChange  = errors.New("a strong bucket has no sets or documents")
+	ErrManyVersions  = fmt.Errorf("a condition may name up to %d ETags in a strong bucket", register.MaxVersions)
+)
+
+// RefusedError is the verdict of a strong key's register. Err is an error of package register.
+type RefusedError struct {
+	Err     error
+	Acks, N int
+}
+
+// Error returns the text of Err.
+func (e *RefusedError) Error() string { return e.Err.Error() }
+
+// Unwrap returns Err.
+func (e *RefusedError) Unwrap() error { return e.Err }
 
 // TypeError refuses a change that is for another type than the bucket's.
 type TypeError struct {

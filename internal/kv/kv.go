@@ -39,7 +39,7 @@ type kind interface {
 
 // Service reads, writes and lists keys. It is safe for concurrent use.
 type Service struct {
-	siblings, lastWriter, typed kind
+	siblings, lastWriter, typed, strong kind
 }
 
 // Options are what a Service needs of its node. The zero value suits a single node.
@@ -48,6 +48,8 @@ type Options struct {
 	Now func() time.Time
 	// OlderNodes reports whether some member may be unable to read a packed context; nil: none is.
 	OlderNodes func() bool
+	// Registers serves strong buckets. It is required if a Target may be strong.
+	Registers Registers
 }
 
 // New returns a Service that uses c.
@@ -62,12 +64,15 @@ func New(c Coordinator, o Options) *Service {
 		siblings:   &plain{coordinator: c, now: o.Now, olderNodes: o.OlderNodes},
 		lastWriter: &lastWriter{plain{coordinator: c, now: o.Now, olderNodes: o.OlderNodes, lastWriteWins: true}},
 		typed:      &typed{plain{coordinator: c, now: o.Now}},
+		strong:     &linearizable{o.Registers, c},
 	}
 }
 
 // kindOf is the one place that chooses by the kind of a bucket.
 func (s *Service) kindOf(t Target) kind {
 	switch {
+	case t.Strong:
+		return s.strong
 	case t.Props.Type != "":
 		return s.typed
 	case t.Props.LastWriteWins:
@@ -77,12 +82,12 @@ func (s *Service) kindOf(t Target) kind {
 	}
 }
 
-// Read reads one key. A key without a value is no error. Errors are those of the coordinator.
+// Read reads one key. A key without a value is no error. Errors are those of the coordinator, or a *strong.Error.
 func (s *Service) Read(ctx context.Context, r Read) (Result, error) {
 	return s.kindOf(r.Target).read(ctx, r)
 }
 
-// Write writes or deletes one key. Errors are those of errors.go, of package crdt and of the coordinator.
+// Write writes or deletes one key. Errors are those of errors.go, of package crdt and of the coordinator, or a *strong.Error.
 func (s *Service) Write(ctx context.Context, w Write) (Result, error) {
 	return s.kindOf(w.Target).write(ctx, w)
 }
@@ -91,6 +96,7 @@ func (s *Service) Write(ctx context.Context, w Write) (Result, error) {
 type Target struct {
 	Bucket, Key string
 	Props       buckets.Properties
+	Strong      bool       // every live layout names the bucket as strong
 	Ring        *ring.Ring // the one that reads use
 }
 
@@ -138,6 +144,7 @@ type WriteOptions struct {
 type Write struct {
 	Target
 	WriteOptions
+	StrongOptions
 	// Change is the type that Value is a change of: an amount, {"add":…,"remove":…} or a merge patch. "": Value is a whole value.
 	Change         crdt.Type
 	Value          []byte

@@ -23,6 +23,8 @@ type Result struct {
 	// Token is the context for the client's next write. It is empty if there is none.
 	Token   string
 	Acks, N int
+	// Fence is the version with which the key came into being. It is 0 unless the key is strong and has a value.
+	Fence uint64
 	// Degraded: a read heard fewer replicas than it asked for, because the others are down.
 	Degraded bool
 	// Coordinator conducted the write. It is zero for a read.

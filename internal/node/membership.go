@@ -37,7 +37,10 @@ func changeError(err error) error {
 }
 
 func request(c admin.MemberChange) epochs.Request {
-	return epochs.Request{Action: epochs.Action(c.Action), Node: c.Node, Weight: c.Weight, Zone: c.Zone, Bucket: c.Bucket, N: c.N, Force: c.Force}
+	return epochs.Request{
+		Action: epochs.Action(c.Action), Node: c.Node, Weight: c.Weight, Zone: c.Zone,
+		Bucket: c.Bucket, N: c.N, Strong: c.Strong, Force: c.Force, AtRisk: c.AtRisk,
+	}
 }
 
 // Apply implements admin.Membership.
@@ -59,6 +62,9 @@ func (m membership) Plan(ctx context.Context, c admin.MemberChange) (client.Plan
 		return m.planOfBucket(ctx, now, then, c.Bucket)
 	}
 	p := client.Plan{Epoch: then.Epoch(), Moved: ring.Moved(now, then), Slots: slots(then), Costs: costs(now.Layout(), then.Layout(), m.n.cluster.Alive)}
+	if p.StrongAtRisk, err = m.n.cluster.StrongAtRisk(then.Layout()); err != nil {
+		return client.Plan{}, err
+	}
 	most := 0
 	for _, id := range membersOf(now, then) {
 		s := client.PlanShare{ID: id.String(), Before: now.Owns(id), After: then.Owns(id), Gains: len(ring.Gained(now, then, id)), Loses: len(ring.Gained(then, now, id))}

@@ -36,7 +36,7 @@ func registerCluster(r *prometheus.Registry, c *cluster.Cluster, ready func() er
 		return float64(n)
 	})
 	gauge("members_older", "Members whose programs are older than this node's, as far as it knows.", func() float64 {
-		return float64(len(c.Lacking(cluster.AllCapabilities)))
+		return float64(len(c.Lacking(cluster.AllCapabilities &^ cluster.CapStrong))) // CapStrong depends on a setting, too
 	})
 	gauge("epoch", "Epoch of the layout; 0 while there is none.", func() float64 {
 		if ring := c.Ring(); ring != nil {

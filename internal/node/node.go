@@ -286,6 +286,9 @@ func (n *Node) loadCluster(ctx context.Context) error {
 		Prepare: n.life.Prepare, Incomplete: n.life.Incomplete, HandedOver: n.life.HandedOver,
 		Fresh: n.dir.Identity().Fresh, State: n.dir, Logger: n.log,
 	}
+	if n.cfg.Durability == config.DurabilityOS {
+		cc.Hide = cluster.CapStrong
+	}
 	for _, s := range n.cfg.Seeds {
 		cc.Seeds = append(cc.Seeds, cluster.Seed{Name: s.Name, Addr: s.Addr})
 	}
@@ -544,7 +547,7 @@ func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), n.gat
 
 func (n *Node) newHandler() (*api.Handler, error) {
 	return api.New(api.Deps{
-		KV:      kv.New(n.coordinator, kv.Options{Now: n.deps.Now, OlderNodes: func() bool { return !n.cluster.Able(cluster.CapPackedContexts) }}),
+		KV:      kv.New(n.coordinator, kv.Options{Registers: n.strong, Now: n.deps.Now, OlderNodes: func() bool { return !n.cluster.Able(cluster.CapPackedContexts) }}),
 		Buckets: n.buckets, Access: n.access, Cluster: n.view(), Explain: n.coordinator, Healing: healing{n}, Membership: membership{n},
 		Measured: n.coordinator.Measured,
 		Peers:    n.transport, Self: n.self(), Name: n.cfg.Name, Version: Version(), Registry: n.registry, Log: n.log, Now: n.deps.Now,
