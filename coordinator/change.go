@@ -55,6 +55,7 @@ func (s *putShell) change(ctx context.Context) (PutResult, error) {
 		return PutResult{}, err
 	}
 	w := crdt.Write{Change: s.req.typed.change, Expiry: s.req.Write.Expiry, ID: s.req.Write.ID}
+	s.accepted = func(o vclock.Object) { s.c.receipts.Remember(w, o) }
 	for try := 1; ; try++ {
 		got, err := s.readBeforeChange(ctx)
 		if err != nil {

@@ -29,6 +29,9 @@ func (n *testNode) UpdateAsync(_ context.Context, k replica.Key, u replica.Updat
 		round := n.rounds[k.Partition]
 		m, err := u.Run(n.minter(), n.records[k], round)
 		if err == nil {
+			err = n.full // a store knows the size only now
+		}
+		if err == nil {
 			n.records[k] = m.Record
 		}
 		n.mu.Unlock()
@@ -167,6 +170,54 @@ func TestARetriedIncrementCountsOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A store has no room for an increment, and gives its dot to the next write. That write must not pass for an attempt of the first.
+func TestAnIncrementThatAFullStoreRefusedIsNotRemembered(t *testing.T) {
+	for _, fullNodes := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 3)
+			own, _ := w.primaries("k")
+			setFull := func(err error) {
+				for _, n := range own[:fullNodes] {
+					n.mu.Lock()
+					n.full = err
+					n.mu.Unlock()
+				}
+			}
+			w.changed(own[0], increment(1), "1")
+			req := increment(50)
+			req.Write.ID = vclock.WriteID{Key: [16]byte{1}, Client: true}
+			setFull(ErrFull)
+			if _, err := w.change(own[0], req); (err == nil) != (fullNodes == 1) { // the next primary coordinates, if it can
+				t.Fatalf("%d full nodes: %v", fullNodes, err)
+			}
+			time.Sleep(time.Minute)
+			setFull(nil)
+			if _, err := w.change(own[0], increment(1)); err != nil {
+				t.Fatal(err)
+			}
+			w.changed(own[0], req, "52")
+			w.changed(own[0], increment(1), "53")
+		})
+	}
+}
+
+// A hot key has dropped the receipt, but the coordinator remembers it.
+func TestACoordinatorRecognisesALateRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		own, _ := w.primaries("k")
+		named := func(i int) ChangeRequest {
+			req := increment(1)
+			req.Write.ID = vclock.WriteID{Key: [16]byte{byte(i)}, Client: true}
+			return req
+		}
+		for i := 1; i <= 150; i++ {
+			w.changed(own[0], named(i), strconv.Itoa(i))
+		}
+		w.changed(own[0], named(1), "150")
+	})
 }
 
 // With all primaries down, a fallback applies changes to its hint. A delete could not know what it deletes, and neither could a

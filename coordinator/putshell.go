@@ -18,6 +18,8 @@ type putShell struct {
 	key    replica.Key
 	req    PutRequest
 	update *replica.Update // of a typed write: what is applied in place of req.Write
+	// accepted is called in the store's writer loop when the store has accepted a newly minted object. It may be nil.
+	accepted func(vclock.Object)
 	// op is what the present round goes by, held by the shell; what follows is that round's. A write has one round, and
 	// another when it was refused because of its epoch: the object is then sent to everybody again, since it must not
 	// count where it may have been dropped since.
@@ -190,6 +192,9 @@ func (s *putShell) mint(ctx context.Context) (PutResult, error) {
 	applied := false // owned by who calls note and done
 	note := func(a Applied) {
 		applied = true
+		if s.accepted != nil && !a.Existing {
+			s.accepted(a.Object)
+		}
 		first <- outcome{applied: a}
 	}
 	done := func(a Applied, err error) {

@@ -23,7 +23,7 @@ type Write struct {
 
 // Apply applies w to the local copy cur, which has absorbed the coordinator's read, and replaces all its siblings by one. The
 // caller must do this in one step with storing the result. If the request has a receipt, the result is cur, marked Existing.
-// memory is that of the minter's node.
+// memory is that of the minter's node. Apply only reads it: see Memory.Remember.
 //
 // Errors wrap ErrWrongType, ErrOverflow, ErrTooLarge, vclock.ErrIDReused or vclock.ErrClock. The time taken is linear in the size
 // of the siblings and the change.
@@ -67,9 +67,7 @@ func apply(m vclock.Minter, cur vclock.Record, w Write, receipts retention) (vcl
 		return vclock.Minted{}, fmt.Errorf("%w: the %s would take %d bytes, at most %d", ErrTooLarge, c.typ, size, MaxBytes)
 	}
 	if w.ID.Client {
-		r := receipt{request: request, stamp: own.Stamp, dot: own.Dot, amount: c.amount}
-		s.addReceipts([]receipt{r})
-		receipts.memory.add(r)
+		s.addReceipts([]receipt{receiptOf(w, own)})
 	}
 	s.trimReceipts(m.Now, receipts.keep)
 	own.Value = s.encode()

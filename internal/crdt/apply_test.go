@@ -35,6 +35,9 @@ func (r *replica) apply(w Write) (existing bool, err error) {
 	m, err := Apply(r.minter(), r.Record, w, &r.memory)
 	if err == nil {
 		r.Record = m.Record
+		if !m.Existing {
+			r.memory.Remember(w, m.Record.Object)
+		}
 	}
 	return m.Existing, err
 }

@@ -130,6 +130,7 @@ func (c *cluster) apply(at place, cur vclock.Record, change request) (vclock.Min
 		c.count["retries recognised"]++
 	case err == nil:
 		c.count["writes"]++
+		c.nodes[at.node].memory.Remember(change.write(), m.Record.Object)
 	}
 	return m, err
 }

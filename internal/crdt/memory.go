@@ -3,6 +3,8 @@ package crdt
 import (
 	"slices"
 	"sync"
+
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 // remembered is how many receipts a Memory holds: about 30 MB when it is full.
@@ -16,6 +18,14 @@ type Memory struct {
 	receipts []receipt // a ring
 	next     int       // the oldest, once the ring is full
 	places   map[requestID]int32
+}
+
+// Remember notes that Apply has made o of w. Call it only after the store has accepted o: a store that refuses a write gives its dot
+// to the next one, which would then pass for an attempt of w.
+func (m *Memory) Remember(w Write, o vclock.Object) {
+	if w.ID.Client {
+		m.add(receiptOf(w, &o.Siblings[0]))
+	}
 }
 
 func (m *Memory) add(r receipt) {

@@ -35,6 +35,11 @@ type receipt struct {
 	void    bool // an earlier attempt of the request was applied, too
 }
 
+// receiptOf returns the receipt of a write that has minted the sibling.
+func receiptOf(w Write, s *vclock.Sibling) receipt {
+	return receipt{request: requestOf(w.ID), stamp: s.Stamp, dot: s.Dot, amount: w.Change.amount}
+}
+
 // compareReceipts puts the attempts of one request side by side, the first one first.
 func compareReceipts(a, b *receipt) int {
 	switch {
