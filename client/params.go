@@ -22,6 +22,10 @@ type Read struct {
 
 	IfMatch     string // an ETag
 	IfNoneMatch string // an ETag
+
+	// Wait makes the node hold the answer back, for at most 5 minutes, while the key is what IfNoneMatch names; * names any value.
+	// Without IfNoneMatch, the node waits while the key has no value. When the time is over, the error is as without Wait.
+	Wait time.Duration
 }
 
 // Write are the parameters of a write. The zero value leaves all to the bucket.
@@ -80,6 +84,9 @@ func (o Read) query() url.Values {
 	set(q, "pr", o.PR)
 	if o.MaxStaleness != 0 {
 		set(q, "max_staleness", o.MaxStaleness.String())
+	}
+	if o.Wait != 0 {
+		set(q, "wait", o.Wait.String())
 	}
 	common(q, o.Strict, o.Timeout, o.Trace)
 	return q
