@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/base64"
 	"fmt"
 	"io"
 	"net/http"
@@ -77,12 +78,13 @@ func rollingUpgrade(t *testing.T, commit string) {
 // upgrade is a cluster whose programs are replaced while clients work.
 type upgrade struct {
 	*flock
-	away     map[string]*atomic.Bool // by the HTTP address of a node: clients are told to leave it alone
-	history  checker.History
-	workload *workload.Workload // many clients that share keys
-	diary    *diary             // a few that know exactly what there must be
-	regular  *regular           // nil: the older program is the first release, which has no users and no sessions
-	stops    atomic.Int64       // of nodes of the first release, begun and ended: odd while one stops
+	away       map[string]*atomic.Bool // by the HTTP address of a node: clients are told to leave it alone
+	rolledBack [2]string               // the HTTP addresses of n1 and n2
+	history    checker.History
+	workload   *workload.Workload // many clients that share keys
+	diary      *diary             // a few that know exactly what there must be
+	regular    *regular           // nil: the older program is the first release, which has no users and no sessions
+	stops      atomic.Int64       // of nodes of the first release, begun and ended: odd while one stops
 
 	mu       sync.Mutex
 	failures []string
@@ -90,6 +92,7 @@ type upgrade struct {
 
 func startUpgrade(f *flock, nodes ...*process) *upgrade {
 	u := &upgrade{flock: f, away: map[string]*atomic.Bool{}, history: checker.History{Title: "a rolling upgrade", Options: checker.Options{N: 3}}}
+	u.rolledBack = [2]string{f.nodes[0].http, f.nodes[1].http}
 	at := reachable(f.nodes)
 	for i, p := range f.nodes {
 		u.away[p.http] = new(atomic.Bool)
@@ -127,6 +130,7 @@ type witness struct {
 }
 
 func (w *witness) RoundTrip(req *http.Request) (*http.Response, error) {
+	req = w.u.aroundRollback(req)
 	stops := w.u.stops.Load()
 	resp, err := w.Transport.RoundTrip(req)
 	if w.u.away[req.URL.Host].Load() || w.u.dropped(stops) {
@@ -143,6 +147,18 @@ func (w *witness) RoundTrip(req *http.Request) (*http.Response, error) {
 		w.u.fail("%s %s: %d %.500s", req.Method, req.URL, resp.StatusCode, body)
 	}
 	return resp, err
+}
+
+// aroundRollback sends a request with a packed context to n2, if it was for n1. That node is put back to the release for a while,
+// and would answer 400. A real client would read the key again; the workload keeps old contexts on purpose.
+func (u *upgrade) aroundRollback(req *http.Request) *http.Request {
+	token, _ := base64.RawURLEncoding.DecodeString(req.Header.Get("Dunlin-Context"))
+	if len(token) == 0 || token[0] != 2 || req.URL.Host != u.rolledBack[0] {
+		return req
+	}
+	req = req.Clone(req.Context())
+	req.URL.Host = u.rolledBack[1]
+	return req
 }
 
 // dropped reports whether a request may have been forwarded to a node of the first release that stopped: stops is from before it.
