@@ -19,10 +19,11 @@ import (
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/staleness"
+	"github.com/dunlindb/dunlin/internal/vitals"
 	"github.com/dunlindb/dunlin/ring"
 )
 
-// Deps are what the interface is built on. All but Log and Now are required.
+// Deps are what the interface is built on. All but Vitals, Log and Now are required.
 type Deps struct {
 	KV         *kv.Service
 	Buckets    admin.Buckets
@@ -33,6 +34,8 @@ type Deps struct {
 	Membership admin.Membership
 	// Measured returns what this node has measured of its reads and writes.
 	Measured func() staleness.Report
+	// Vitals counts the requests for keys; nil: a recorder that nobody samples.
+	Vitals *vitals.Recorder
 	// Peers carries questions to other nodes.
 	Peers   admin.Peers
 	Self    ring.NodeID
@@ -155,6 +158,9 @@ func New(d Deps, opt Options) (*Handler, error) {
 	if d.Now == nil {
 		d.Now = time.Now
 	}
+	if d.Vitals == nil {
+		d.Vitals = vitals.New()
+	}
 	if d.Log == nil {
 		d.Log = slog.Default()
 	}
@@ -179,7 +185,7 @@ func (a *api) newAdmin() *admin.API {
 	d := a.deps
 	return admin.New(admin.Deps{
 		Self: d.Self, Name: d.Name, Version: d.Version,
-		Buckets: d.Buckets, Access: d.Access, Cluster: d.Cluster, Healing: d.Healing, Membership: d.Membership, Peers: d.Peers, Measured: d.Measured,
+		Buckets: d.Buckets, Access: d.Access, Cluster: d.Cluster, Healing: d.Healing, Membership: d.Membership, Peers: d.Peers, Measured: d.Measured, Vitals: d.Vitals,
 		Epochs: a.epochs, NameOf: a.nameOf, Judge: a.judge,
 		Credentials: func() (bool, string) { return a.required.Load(), a.exposed() },
 		R:           a.opt.R, W: a.opt.W, DefaultTimeout: a.opt.DefaultTimeout, Timeouts: a.timeouts, Log: d.Log, Now: d.Now,

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dunlindb/dunlin/api/console"
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 )
@@ -110,6 +111,7 @@ func writes(method string) bool {
 // request.
 func (a *api) serve(path string, methods map[string]*route) http.Handler {
 	observed := a.metrics.route(path)
+	forKeys := strings.HasPrefix(path, "/kv/") || path == "/batch"
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		start := time.Now()
 		rec := w.(*recorder) // which outermost has made
@@ -120,13 +122,18 @@ func (a *api) serve(path string, methods map[string]*route) http.Handler {
 		// If the handler panics, the request is counted as a 500, which outermost answers.
 		code := http.StatusInternalServerError
 		defer func() {
-			observed.of(r.Method).observe(code, time.Since(start))
+			took := time.Since(start)
+			observed.of(r.Method).observe(code, took)
+			if forKeys {
+				a.deps.Vitals.Observe(took, code >= http.StatusInternalServerError)
+			}
 			if rt != nil {
 				a.audit(rt, rec.sender, r, code)
 			}
 		}()
 		var p *web.Problem
 		switch {
+		case methods == nil && console.Redirect(rec, r):
 		case methods == nil:
 			p = web.NewProblem(http.StatusNotFound, "not-found", "no such path; a key is at /kv/{bucket}/{key}")
 		case rt == nil:

@@ -2,9 +2,7 @@ package api
 
 import (
 	"fmt"
-	"net"
 	"net/http"
-	"strings"
 
 	"github.com/dunlindb/dunlin/api/web"
 )
@@ -13,7 +11,7 @@ import (
 // Options.LoopbackHosts is set, everything that is sent to another name than this machine's own. Such a name belongs to the
 // page, whose owner can let it point here (DNS rebinding). Requests of other programs than browsers pass.
 func (a *api) checkOrigin(r *http.Request) *web.Problem {
-	if a.opt.LoopbackHosts && !isLoopback(r.Host) {
+	if a.opt.LoopbackHosts && !web.IsLoopback(r.Host) {
 		return web.NewProblem(http.StatusForbidden, "host", fmt.Sprintf("this node answers only requests to this machine's own names, not to %q; "+
 			"use localhost or 127.0.0.1, or start the node by dunlin serve without --loopback-hosts", web.Shorten(r.Host)))
 	}
@@ -25,14 +23,4 @@ func (a *api) checkOrigin(r *http.Request) *web.Problem {
 		p.Detail = fmt.Sprintf("a page of %s may change nothing here; to allow it, start the nodes with --trusted-origins %[1]s", web.Shorten(origin))
 	}
 	return p
-}
-
-// isLoopback reports whether a Host header names this machine. A request without one is of no browser.
-func isLoopback(host string) bool {
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	host = strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
-	ip := net.ParseIP(host)
-	return host == "" || host == "localhost" || strings.HasSuffix(host, ".localhost") || ip != nil && ip.IsLoopback()
 }

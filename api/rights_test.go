@@ -45,6 +45,8 @@ var admitted = map[string]string{
 	"DELETE /buckets/{bucket}":  admins,
 
 	"GET /cluster/members":                everyUser,
+	"GET /cluster/history":                readersOf,
+	"GET /console/{file}":                 everybodys,
 	"GET /cluster/overview":               readersOf,
 	"GET /cluster/ring":                   readersOf,
 	"GET /cluster/ring/{bucket}/{key}":    readers,

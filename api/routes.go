@@ -7,6 +7,7 @@ import (
 	"github.com/gorilla/mux"
 
 	"github.com/dunlindb/dunlin/api/admin"
+	"github.com/dunlindb/dunlin/api/console"
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 )
@@ -84,6 +85,8 @@ var routes = []route{
 
 	{method: "GET", path: "/cluster/explain/{bucket}/{key}", params: []string{"timeout"}, right: right{toBucket, access.Read},
 		summary: "show what each member holds of a key", handler: (*api).explain},
+	{method: "GET", path: "/cluster/history", params: []string{"node"}, right: right{toCluster, access.Read}, free: true,
+		summary: "show the last hour of a node", handler: administer((*admin.API).History)},
 	{method: "GET", path: "/cluster/handoff", right: right{toCluster, access.Read},
 		summary: "show the hints that the node holds", handler: administer((*admin.API).Handoff)},
 	{method: "GET", path: "/cluster/digest", right: right{toCluster, access.Read},
@@ -125,6 +128,13 @@ var routes = []route{
 		summary: "revoke all tokens of a user", handler: unconditional(administer((*admin.API).Revoke))},
 	{method: "DELETE", path: "/access/users/{user}/tokens/{token}", params: []string{"timeout"}, right: right{toUsers, access.Admin},
 		summary: "revoke a token", handler: unconditional(administer((*admin.API).Revoke))},
+
+	{method: "GET", path: "/console/{file}", right: right{to: toNothing}, free: true, anyQuery: true,
+		summary: "serve a file of the console", handler: serveConsole},
+}
+
+func serveConsole(_ *api, w http.ResponseWriter, r *http.Request, _ web.Query) *web.Problem {
+	return console.Serve(w, r, r.PathValue("file"))
 }
 
 // router returns the handler of all routes.
@@ -152,4 +162,4 @@ func (a *api) router() http.Handler {
 
 // patterns says what the variables of a path match. An empty bucket or key matches, too, and gets a better answer than 404.
 // A key may have any byte.
-var patterns = strings.NewReplacer("{bucket}", "{bucket:[^/]*}", "{key}", "{key:(?s:.*)}")
+var patterns = strings.NewReplacer("{bucket}", "{bucket:[^/]*}", "{key}", "{key:(?s:.*)}", "{file}", "{file:.*}")

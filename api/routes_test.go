@@ -68,7 +68,7 @@ func TestParametersAreDocumented(t *testing.T) {
 
 // example is a path of a route.
 func example(rt route) string {
-	return strings.NewReplacer("{bucket}", "b", "{key}", "k", "{node}", "n2", "{user}", "shop", "{token}", "0123456789ab").Replace(rt.path)
+	return strings.NewReplacer("{bucket}", "b", "{key}", "k", "{node}", "n2", "{file}", "app.js", "{user}", "shop", "{token}", "0123456789ab").Replace(rt.path)
 }
 
 func TestRoutesRefuseUnknownParameters(t *testing.T) {

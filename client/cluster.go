@@ -23,6 +23,8 @@ type Member struct {
 	Alive      bool      `json:"alive"`
 	Partitions int       `json:"partitions"`
 	Epoch      uint64    `json:"epoch"`
+	// SilentSince is when the answering node declared it dead. It is zero if the member is alive, or if the time is not known.
+	SilentSince time.Time `json:"silent_since,omitzero"`
 }
 
 // Addresses are host:port of the three listeners; empty where unknown.

@@ -14,6 +14,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/staleness"
+	"github.com/dunlindb/dunlin/internal/vitals"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -58,7 +59,8 @@ type Member struct {
 	Weight            int
 	State             string
 	Alive             bool
-	Epoch             uint64 // newest that it published
+	Since             time.Time // when Alive last changed; zero: not known
+	Epoch             uint64    // newest that it published
 }
 
 // Peers calls other nodes.
@@ -78,6 +80,7 @@ type Deps struct {
 	Healing    Healing
 	Membership Membership
 	Peers      Peers
+	Vitals     *vitals.Recorder
 	Measured   func() staleness.Report // what this node has measured of its reads and writes
 
 	// Epochs is Cluster.Epochs, but keeps returning the last ones after the node has left.
@@ -114,7 +117,10 @@ func New(d Deps) *API {
 
 // Endpoints returns the handlers of other nodes' calls, by endpoint.
 func (a *API) Endpoints() map[string]peer.Handler {
-	return map[string]peer.Handler{EndpointReport: a.serveReport, EndpointRepair: a.serveRepair, EndpointStaleness: a.serveStaleness}
+	return map[string]peer.Handler{
+		EndpointReport: a.serveReport, EndpointRepair: a.serveRepair, EndpointStaleness: a.serveStaleness,
+		EndpointHistory: a.serveHistory,
+	}
 }
 
 func (a *API) namesOf(ids []ring.NodeID) []string {

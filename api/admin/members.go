@@ -1,8 +1,12 @@
 package admin
 
 import (
+	"context"
 	"encoding/hex"
+	"encoding/json"
 	"net/http"
+	"slices"
+	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
@@ -34,6 +38,9 @@ func (a *API) describe(members []Member) (epoch uint64, out []client.Member) {
 		out[i] = client.Member{
 			ID: m.ID.String(), Name: m.Name, Addresses: client.Addresses{HTTP: m.HTTP, RPC: m.RPC, Gossip: m.Gossip}, Zone: m.Zone,
 			Weight: m.Weight, State: m.State, Alive: m.Alive, Partitions: owned[m.ID], Epoch: m.Epoch,
+		}
+		if !m.Alive {
+			out[i].SilentSince = m.Since.UTC()
 		}
 	}
 	return epoch, out
@@ -90,4 +97,32 @@ func (a *API) Ring(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Pro
 func ClusterID(rg *ring.Ring) string {
 	id := rg.Layout().ClusterID
 	return hex.EncodeToString(id[:])
+}
+
+// askTimeout is how long a node that a request names has to answer.
+const askTimeout = 5 * time.Second
+
+// call is a request to another node.
+type call struct {
+	endpoint string
+	body     []byte
+}
+
+// askNamed calls the node that the parameter node names, and decodes its JSON into answer.
+func (a *API) askNamed(ctx context.Context, node string, c call, answer any) *web.Problem {
+	members := a.deps.Cluster.Members()
+	i := slices.IndexFunc(members, func(m Member) bool { return m.Name == node })
+	if i < 0 {
+		return web.BadParameter("node", "no node is called "+web.Shorten(node)+"; /cluster/members lists the names")
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	body, err := a.deps.Peers.Call(ctx, members[i].ID, c.endpoint, c.body)
+	if err == nil {
+		err = json.Unmarshal(body, answer)
+	}
+	if err != nil {
+		return web.NewProblem(http.StatusBadGateway, "member", node+" cannot be asked: "+err.Error())
+	}
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/vitals"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -30,7 +31,9 @@ type report struct {
 	Access    string            `json:"access,omitempty"`  // open or required; older programs, which are open, leave it out
 	Warning   string            `json:"warning,omitempty"` // the node is open, and nobody has decided so
 	Transfers *client.Transfers `json:"transfers,omitempty"`
-	Clock     time.Time         `json:"clock,omitzero"` // when the node made the report; older programs leave it out
+	Started   time.Time         `json:"started,omitzero"`
+	Vitals    *vitals.Sample    `json:"vitals,omitempty"` // of the last ten seconds
+	Clock     time.Time         `json:"clock,omitzero"`   // when the node made the report; older programs leave it out
 }
 
 type memberReport struct {
@@ -131,6 +134,7 @@ func (a *API) askAsClient(ctx context.Context, m Member) (said report, answered 
 func (a *API) report() report {
 	required, warning := a.deps.Credentials()
 	said := report{Ready: new(true), Degraded: a.deps.Cluster.Degraded(), Version: a.deps.Version, Access: "open", Warning: warning, Clock: a.deps.Now().UTC()}
+	said.Started, said.Vitals = a.deps.Vitals.Started(), a.deps.Vitals.Latest()
 	if required {
 		said.Access = "required"
 	}

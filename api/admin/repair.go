@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
-	"slices"
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
@@ -15,8 +14,6 @@ import (
 // EndpointRepair asks another node to report its repair, or to start one. The request is a repairRequest and the answer a
 // repairAnswer, both as JSON.
 const EndpointRepair = "operator.repair"
-
-const repairTimeout = 5 * time.Second // for another node to answer
 
 type repairRequest struct {
 	Start     bool `json:"start"`
@@ -97,21 +94,8 @@ func (a *API) repairAt(ctx context.Context, q web.Query, request repairRequest) 
 	node, given := q.Get("node")
 	if !given || node == a.deps.Name {
 		answer = a.repairHere(request)
-	} else {
-		members := a.deps.Cluster.Members()
-		i := slices.IndexFunc(members, func(m Member) bool { return m.Name == node })
-		if i < 0 {
-			return answer, web.BadParameter("node", "no node is called "+web.Shorten(node)+"; /cluster/members lists the names")
-		}
-		ctx, cancel := context.WithTimeout(ctx, repairTimeout)
-		defer cancel()
-		body, err := a.deps.Peers.Call(ctx, members[i].ID, EndpointRepair, web.EncodeJSON(request))
-		if err == nil {
-			err = json.Unmarshal(body, &answer)
-		}
-		if err != nil {
-			return answer, web.NewProblem(http.StatusBadGateway, "member", node+" cannot be asked: "+err.Error())
-		}
+	} else if p := a.askNamed(ctx, node, call{EndpointRepair, web.EncodeJSON(request)}, &answer); p != nil {
+		return answer, p
 	}
 	if answer.Refused != "" {
 		return answer, web.NewProblem(http.StatusConflict, "repair", answer.Refused)

@@ -13,6 +13,7 @@ import (
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/staleness"
+	"github.com/dunlindb/dunlin/internal/vitals"
 )
 
 // world is the whole HTTP interface over a fake node that holds no keys.
@@ -21,19 +22,20 @@ type world struct {
 	t       testing.TB
 	clock   time.Time
 	handler *api.Handler
+	vitals  *vitals.Recorder
 }
 
 func newWorld(t testing.TB, opt api.Options) *world {
 	t.Helper()
-	w := &world{t: t, clock: time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)}
+	w := &world{t: t, vitals: vitals.New(), clock: time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)}
 	now := func() time.Time { return w.clock }
 	w.Node = apitest.NewNode(t, now)
 	var err error
 	w.handler, err = api.New(api.Deps{
 		KV: new(kv.Service), Explain: new(coordinator.Coordinator), // never called
 		Buckets: w.Buckets, Access: w.Access, Cluster: w.Cluster, Healing: w.Healing, Membership: w.Membership, Peers: w.Peers,
-		Measured: func() staleness.Report { return w.Measured },
-		Self:     apitest.Self, Name: "n1", Version: "1.2.3", Registry: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler), Now: now,
+		Measured: func() staleness.Report { return w.Measured }, Vitals: w.vitals,
+		Self: apitest.Self, Name: "n1", Version: "1.2.3", Registry: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler), Now: now,
 	}, opt)
 	if err != nil {
 		t.Fatal(err)

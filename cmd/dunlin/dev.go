@@ -18,6 +18,7 @@ type devCmd struct {
 	Nodes    int           `placeholder:"1..9" help:"How many nodes: at first 3, later as many as there are. With a higher number, nodes join."`
 	Dir      string        `default:".dunlin" placeholder:"DIR" help:"Where data and logs of the nodes go: DIR/n1, DIR/n1.log, …"`
 	Fresh    bool          `help:"Start over: delete what an earlier dev left in DIR, and nothing else."`
+	Lab      bool          `help:"Add a laboratory that delays, cuts, freezes and kills nodes, with guided steps. It listens on the port base itself."`
 	PortBase int           `default:"8000" placeholder:"PORT" help:"Node i answers HTTP on this port + i, other nodes on + 100 + i, gossip on + 200 + i."`
 	LogLevel string        `enum:"debug,info,warn,error" default:"info" placeholder:"debug|info|warn|error" help:"Least level in the nodes' logs."`
 	Wait     time.Duration `default:"60s" placeholder:"DURATION" help:"How long the nodes may take to be ready."`
@@ -34,15 +35,15 @@ func (c *devCmd) Run(ctx context.Context, s *streams) error {
 	ctx, cancel := stopWithGoRun(ctx)
 	defer cancel()
 	return dev.Run(ctx, dev.Options{
-		Nodes: c.Nodes, Dir: c.Dir, Fresh: c.Fresh, PortBase: c.PortBase, LogLevel: c.LogLevel, Wait: c.Wait,
+		Nodes: c.Nodes, Dir: c.Dir, Fresh: c.Fresh, Lab: c.Lab, PortBase: c.PortBase, LogLevel: c.LogLevel, Wait: c.Wait,
 		Commands: s.in,
 		Event:    func(text string) { fmt.Fprintln(s.out, oneLine(text)) },
-		Ready:    func(nodes []fleet.Node) { welcome(s.out, nodes) },
+		Ready:    func(nodes []fleet.Node) { c.welcome(s.out, nodes) },
 	})
 }
 
 // welcome prints the nodes and lines to paste.
-func welcome(w io.Writer, nodes []fleet.Node) {
+func (c *devCmd) welcome(w io.Writer, nodes []fleet.Node) {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(tw, "\nNODE\tURL\tPID\tDATA")
 	for _, n := range nodes {
@@ -61,6 +62,11 @@ func welcome(w io.Writer, nodes []fleet.Node) {
 	fmt.Fprintf(w, "  curl '%s/cluster/members'\n", first.URL(""))
 	if two > 1 {
 		fmt.Fprintf(w, "\nkill -9 %d ends %s as a crash would; typing %s and Enter here starts it again.", last.PID(), last.Name, last.Name)
+	}
+	if c.Lab {
+		fmt.Fprintf(w, "\nThe console and the laboratory: http://%s/console/#/lab", dev.LabAddress(c.PortBase))
+	} else {
+		fmt.Fprintf(w, "\nThe console: %s", first.URL("/console/"))
 	}
 	fmt.Fprintf(w, "\nCtrl-C stops all.\n")
 }

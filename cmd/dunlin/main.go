@@ -45,6 +45,7 @@ type cli struct {
 	Token     tokenCmd     `cmd:"" help:"Make a credential for the operator of a cluster."`
 	Health    healthCmd    `cmd:"" help:"Tell by exit code whether the node on this machine is ready (for container health checks)."`
 	Version   versionCmd   `cmd:"" help:"Print the version."`
+	LabNode   labNodeCmd   `cmd:"" hidden:"" help:"Run one node of dev --lab."`
 }
 
 // streams are where a command reads and writes.

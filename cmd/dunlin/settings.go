@@ -39,7 +39,7 @@ func (c *serveCmd) Run(ctx context.Context, s *streams) error {
 	// A node outlives the terminal that it was started in, and the reader of its log.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
 	log := logger(c.Settings, s.err)
-	err := c.lines.locate(c.run(ctx, s, log))
+	err := c.lines.locate(c.run(ctx, s, log, runNode))
 	if err != nil && c.Settings.LogFormat == "json" { // a line like the others, for programs that read the log
 		log.Error("this node ends", "node", c.Settings.Name, "err", err)
 		return &exitCode{code: 1}
@@ -47,7 +47,7 @@ func (c *serveCmd) Run(ctx context.Context, s *streams) error {
 	return err
 }
 
-func (c *serveCmd) run(ctx context.Context, s *streams, log *slog.Logger) error {
+func (c *serveCmd) run(ctx context.Context, s *streams, log *slog.Logger, start func(context.Context, config.Config, *slog.Logger) error) error {
 	if err := c.Settings.Validate(); err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (c *serveCmd) run(ctx context.Context, s *streams, log *slog.Logger) error 
 		defer cancel()
 		go stopWithStdin(s.in, cancel)
 	}
-	return runNode(ctx, cfg, log)
+	return start(ctx, cfg, log)
 }
 
 // stopWithStdin cancels when in ends, and ends the process when that is not

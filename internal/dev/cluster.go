@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/dev/lab"
 	"github.com/dunlindb/dunlin/internal/fleet"
 )
 
@@ -25,6 +26,7 @@ type Options struct {
 	Dir      string        // for the data and logs of the nodes
 	Fresh    bool          // delete the cluster that is in Dir
 	PortBase int           // node i uses this port + i, + 100 + i and + 200 + i
+	Lab      bool          // serve the laboratory on PortBase itself
 	LogLevel string        // of the nodes
 	Wait     time.Duration // how long a node may take to become ready
 
@@ -50,6 +52,8 @@ type flock struct {
 	founders []*node     // the other nodes join them
 	ended    chan ending // one message for each process that ended
 	ready    chan string // events about restarted nodes
+	lab      *lab.Lab    // nil: there is no laboratory
+	starts   chan start  // the laboratory's requests
 }
 
 func (f *flock) eventf(format string, args ...any) { f.opt.Event(fmt.Sprintf(format, args...)) }
@@ -83,6 +87,13 @@ func Run(ctx context.Context, c Options) error {
 	}
 	f.founders = f.nodes[:lock.mark.Founders]
 	defer f.stop()
+	if c.Lab {
+		closeLab, err := f.openLab(ctx)
+		if err != nil {
+			return err
+		}
+		defer closeLab()
+	}
 	for _, n := range f.nodes {
 		if err := n.start(f); err != nil {
 			return err
@@ -187,31 +198,33 @@ func (f *flock) watch(ctx context.Context) {
 				typed = nil
 				continue
 			}
-			f.restart(ctx, strings.TrimSpace(line))
+			if name := strings.TrimSpace(line); name != "" {
+				if err := f.restart(ctx, name); err != nil {
+					f.opt.Event(err.Error())
+				}
+			}
+		case s := <-f.starts:
+			s.result <- f.restart(ctx, s.name)
 		}
 	}
 }
 
 // restart starts the named node, unless it is running.
-func (f *flock) restart(ctx context.Context, name string) {
-	if name == "" {
-		return
-	}
+func (f *flock) restart(ctx context.Context, name string) error {
 	i := slices.IndexFunc(f.nodes, func(n *node) bool { return n.Name == name })
-	switch {
-	case i < 0:
-		f.eventf("no node is named %q; there are n1 to n%d", name, len(f.nodes))
-	case f.nodes[i].Running():
-		f.eventf("%s is running, pid %d", name, f.nodes[i].PID())
-	default:
-		n := f.nodes[i]
-		if err := n.start(f); err != nil {
-			f.opt.Event(err.Error())
-			return
-		}
-		f.eventf("%s starts, pid %d", name, n.PID())
-		go f.announce(ctx, n, n.Process)
+	if i < 0 {
+		return fmt.Errorf("no node is named %q; there are n1 to n%d", name, len(f.nodes))
 	}
+	n := f.nodes[i]
+	if n.Running() {
+		return fmt.Errorf("%s is running, pid %d", name, n.PID())
+	}
+	if err := n.start(f); err != nil {
+		return err
+	}
+	f.eventf("%s starts, pid %d", name, n.PID())
+	go f.announce(ctx, n, n.Process)
+	return nil
 }
 
 // announce reports when the restarted node n is ready, or that it was not ready in time.

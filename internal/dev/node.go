@@ -69,7 +69,13 @@ func (n *node) start(f *flock) error {
 	}
 	n.Program, n.Args = exe, n.Serve("127.0.0.1", seeds, "--loopback-hosts", "--log-level", f.opt.LogLevel)
 	n.Env = fleet.WithoutSettings(os.Environ()) // only the flags count
-	if err := n.Start(); err != nil {
+	if f.lab == nil {
+		err = n.Start()
+	} else {
+		n.Args = append([]string{"lab-node", "--lab", LabAddress(f.opt.PortBase)}, n.Args[2:]...) // in place of serve --stop-with-stdin
+		err = f.lab.Launch(&n.Node)
+	}
+	if err != nil {
 		return err
 	}
 	p := n.Process

@@ -17,6 +17,7 @@ type Node struct {
 	HTTP, RPC, Gossip string // addresses to listen on, host:port
 	Program           string // path
 	Args, Env         []string
+	Files             []*os.File // that the process inherits, from descriptor 3 on
 
 	// Launch starts the process where it belongs, such as in a network namespace; nil: here.
 	Launch func(start func() error) error
@@ -56,7 +57,7 @@ func (n *Node) Start() error {
 	}
 	defer log.Close() // the process has its own copy
 	cmd := exec.Command(n.Program, n.Args...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = n.Env, log, log
+	cmd.Env, cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = n.Env, log, log, n.Files
 	// A group of its own: Ctrl-C in the terminal is for us, who stop the nodes in our own way.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	alive, err := cmd.StdinPipe()

@@ -1,12 +1,15 @@
 package node
 
 import (
+	"context"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/transport"
+	"github.com/dunlindb/dunlin/internal/vitals"
 )
 
 // registerCluster publishes what the cluster counts, and whether this node is ready.
@@ -67,4 +70,22 @@ func registerLinks(r *prometheus.Registry, t *transport.Transport) {
 func registerClock(r *prometheus.Registry, now func() time.Time) {
 	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "dunlin_clock_seconds", Help: "This node's wall clock, in seconds since 1970."},
 		func() float64 { return float64(now().UnixMilli()) / 1000 }))
+}
+
+// sampleVitals keeps the last hour of the figures that the console draws.
+func (n *Node) sampleVitals(context.Context) error {
+	ctx, stop := context.WithCancel(context.Background())
+	var sampling sync.WaitGroup
+	sampling.Go(func() {
+		n.vitals.Run(ctx, func() vitals.Levels {
+			disk := n.store.Status()
+			levels := vitals.Levels{DiskFree: disk.Free, DiskTotal: disk.Total}
+			for _, t := range n.store.HintTargets() {
+				levels.Hints += int64(t.Hints)
+			}
+			return levels
+		})
+	})
+	n.onStop(func() { stop(); sampling.Wait() })
+	return nil
 }

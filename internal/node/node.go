@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -25,13 +23,13 @@ import (
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/config"
-	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/lifecycle"
 	"github.com/dunlindb/dunlin/internal/reaper"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/internal/strong"
 	"github.com/dunlindb/dunlin/internal/transport"
+	"github.com/dunlindb/dunlin/internal/vitals"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -47,6 +45,8 @@ type Deps struct {
 	Network transport.Network
 	// Listen opens the listener for clients; nil: TCP.
 	Listen func(ctx context.Context, addr string) (net.Listener, error)
+	// Wrap puts a handler before the one that answers clients; nil: none.
+	Wrap func(http.Handler) http.Handler
 	// Dir is the data directory; nil: the one of the settings.
 	Dir *storage.Dir
 	// Tune changes what the parts are built with.
@@ -84,6 +84,7 @@ type Node struct {
 	handler     *api.Handler
 	http        *server.Server
 	registry    *prometheus.Registry
+	vitals      *vitals.Recorder
 
 	undo   []func() // what Stop does, last first
 	failed chan error
@@ -93,7 +94,12 @@ type Node struct {
 // Config.LeaveOnStop it leaves the cluster in between. An error is one line that says which setting to change, or why
 // the node did not leave.
 func Run(ctx context.Context, cfg config.Config, log *slog.Logger) error {
-	n, err := Start(ctx, cfg, log, Deps{})
+	return RunWith(ctx, cfg, log, Deps{})
+}
+
+// RunWith is Run in another world than the operating system's.
+func RunWith(ctx context.Context, cfg config.Config, log *slog.Logger, deps Deps) error {
+	n, err := Start(ctx, cfg, log, deps)
 	if err != nil {
 		return err
 	}
@@ -137,12 +143,12 @@ func Start(ctx context.Context, cfg config.Config, log *slog.Logger, deps Deps) 
 		return nil, err
 	}
 	n := &Node{cfg: cfg, deps: deps, log: log.With("node", cfg.Name), failed: make(chan error, 1), gate: &lifecycle.Gate{}, life: lifecycle.New()}
-	n.registry = prometheus.NewRegistry()
+	n.registry, n.vitals = prometheus.NewRegistry(), vitals.New()
 	n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	// Each step needs the ones before it: the disk says who this node is; the listeners must be open before others
 	// are told their addresses; clients are answered (with "not ready") while the cluster is being found.
 	for _, step := range []func(context.Context) error{
-		n.serveProfiles, n.openDir, n.decideAccess, n.listen, n.listenTLS, n.loadCluster, n.openStore, n.joinParts, n.startTransport, n.startCluster, n.serveClients,
+		n.serveProfiles, n.openDir, n.decideAccess, n.listen, n.listenTLS, n.loadCluster, n.openStore, n.joinParts, n.startTransport, n.startCluster, n.sampleVitals, n.serveClients,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, errors.Join(err, n.Stop())
@@ -249,27 +255,6 @@ func (n *Node) minFree() uint64 {
 		return 0
 	}
 	return uint64(max(n.cfg.MinFree.Of(int64(total)), 1))
-}
-
-func (n *Node) listen(ctx context.Context) error {
-	listen := n.deps.Listen
-	if listen == nil {
-		listen = listenForClients
-	}
-	l, err := listen(ctx, n.cfg.HTTP)
-	if err != nil {
-		return config.Problem("http", fmt.Errorf("cannot listen on %s: %w", n.cfg.HTTP, err))
-	}
-	n.listener = l
-	n.onStop(func() { _ = l.Close() })
-	return nil
-}
-
-// listenForClients is not transport.TCP: links between nodes end when the other side takes nothing for three seconds, but a client
-// may pause.
-func listenForClients(ctx context.Context, addr string) (net.Listener, error) {
-	var c net.ListenConfig
-	return c.Listen(ctx, "tcp", addr)
 }
 
 // loadCluster reads what the node knows of its cluster, and prepares to find the others.
@@ -529,64 +514,4 @@ func (n *Node) heard(e cluster.Event) {
 		}
 		n.life.EpochChanged()
 	}
-}
-
-func (n *Node) clientOptions() api.Options {
-	opt := api.Options{
-		MaxValue: int(n.cfg.MaxValue), DefaultTimeout: n.cfg.DefaultTimeout, MaxInFlight: n.cfg.MaxInFlight, LoopbackHosts: n.cfg.LoopbackHosts,
-		Durability: n.cfg.Durability, R: string(n.cfg.R), W: string(n.cfg.W),
-		Required: n.cfg.Access == config.AccessRequired, Exposed: n.exposed(), Audit: n.cfg.Audit,
-	}
-	for _, origin := range n.cfg.TrustedOrigins {
-		opt.TrustedOrigins = append(opt.TrustedOrigins, string(origin))
-	}
-	return opt
-}
-
-func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), n.gate} }
-
-func (n *Node) newHandler() (*api.Handler, error) {
-	return api.New(api.Deps{
-		KV:      kv.New(n.coordinator, kv.Options{Registers: n.strong, Now: n.deps.Now, OlderNodes: func() bool { return !n.cluster.Able(cluster.CapPackedContexts) }}),
-		Buckets: n.buckets, Access: n.access, Cluster: n.view(), Explain: n.coordinator, Healing: healing{n}, Membership: membership{n},
-		Measured: n.coordinator.Measured,
-		Peers:    n.transport, Self: n.self(), Name: n.cfg.Name, Version: Version(), Registry: n.registry, Log: n.log, Now: n.deps.Now,
-	}, n.clientOptions())
-}
-
-func (n *Node) serveClients(context.Context) error {
-	n.http = server.New(server.Options{}, n.handler)
-	var served sync.WaitGroup
-	serve := func(f func() error) {
-		served.Go(func() {
-			if err := f(); !errors.Is(err, http.ErrServerClosed) {
-				select {
-				case n.failed <- fmt.Errorf("clients can no longer be answered: %w", err):
-				default:
-				}
-			}
-		})
-	}
-	serve(func() error { return n.http.Serve(n.listener) })
-	where := []any{"http", n.listener.Addr().String(), "rpc", n.cfg.RPC, "gossip", n.cfg.Gossip, "id", n.self()}
-	if n.secured.listener != nil {
-		serve(n.serveTLS)
-		where = append(where, "https", n.secured.listener.Addr().String())
-	}
-	n.onStop(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
-		defer cancel()
-		if err := n.http.Shutdown(ctx); err != nil {
-			_ = n.http.Close()
-		}
-		served.Wait()
-	})
-	n.log.Info("serving clients", where...)
-	if n.secured.listener != nil && !onLoopback(n.listener) {
-		n.log.Warn("clients are answered without TLS, too; when none needs that, set --http 127.0.0.1:8000", "op", "tls", "http", n.listener.Addr().String())
-	}
-	if warning := n.exposed(); warning != "" {
-		n.log.Warn(warning, "op", "access")
-	}
-	return nil
 }

@@ -27,6 +27,8 @@ var floors = map[string]int{
 	"internal/certs":            0, // certificates and their files
 	"client":                    0, // the public client: knows HTTP only
 	"internal/proof/loadgen":    0, // measures any server, ours over HTTP
+	"internal/vitals":           0,
+	"internal/proof/browser":    0, // in a module of its own
 	"internal/fleet":            0, // runs processes
 	"internal/index":            0, // knows badger, and nothing of ours
 	"ring":                      1,
@@ -34,7 +36,6 @@ var floors = map[string]int{
 	"internal/admission":        1,
 	"internal/bulk":             1, // knows the cluster through client only
 	"internal/backup":           2,
-	"internal/dev":              1,
 	"internal/paxos":            1,
 	"internal/staleness":        2, // pure: predicts
 	"internal/session":          2, // pure: what a client has seen
@@ -61,6 +62,7 @@ var floors = map[string]int{
 	"internal/node":             7,
 	"internal/proof/workload":   7, // knows HTTP only
 	"internal/proof/testnode":   8, // for tests
+	"internal/dev":              8, // its laboratory builds nodes with other links
 	"internal/proof/sim":        8,
 	"internal/proof/torture":    8,
 	"cmd/dunlin":                9,
@@ -72,7 +74,7 @@ var floors = map[string]int{
 
 // split packages have packages in their directory. These stand on the same floor and may import each other, but not
 // the package above them.
-var split = []string{"api", "internal/storage", "internal/cluster"}
+var split = []string{"api", "internal/storage", "internal/cluster", "internal/dev"}
 
 // whole returns the split package that pkg is a part of, or pkg itself.
 func whole(pkg string) string {
@@ -91,7 +93,7 @@ var adapted = []string{"internal/storage", "internal/transport", "internal/clust
 // owners are the only packages that may import a library, so that it can be replaced, and distrusted, in one place.
 var owners = map[string][]string{
 	"github.com/dgraph-io/badger":         {"internal/index"},
-	"github.com/hashicorp/memberlist":     {"internal/cluster", "internal/proof/gossipnet"},
+	"github.com/hashicorp/memberlist":     {"internal/cluster", "internal/proof/gossipnet", "internal/dev/links"},
 	"github.com/gorilla/mux":              {"api"},
 	"github.com/vmihailenco/msgpack":      {"internal/wire"},
 	"github.com/alecthomas/kong":          {"cmd/dunlin"},

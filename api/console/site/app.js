@@ -1,0 +1,84 @@
+// The frame of the console: navigation, the sentence on top, and the choice of a page by the URL's fragment.
+
+import { every, setToken, token } from './api.js';
+import { cluster, follow, poll } from './cluster.js';
+import { badge, command, h, put, refresh } from './dom.js';
+import { labPage } from './lab/index.js';
+import { bucketsPage } from './pages/buckets.js';
+import { changesPage } from './pages/changes.js';
+import { keyPage } from './pages/key.js';
+import { login } from './pages/login.js';
+import { nodesPage } from './pages/nodes.js';
+import { stalenessPage } from './pages/staleness.js';
+import { usersPage } from './pages/users.js';
+import { verdict } from './verdict.js';
+
+/**
+ * A page fills an element. The signal aborts when the user leaves the page.
+ * @typedef {(main: HTMLElement, query: URLSearchParams, signal: AbortSignal) => Promise<void>} Page
+ */
+
+/** @type {{path: string, title: string, page: Page, ofCluster?: boolean}[]} */
+const pages = [
+  { path: '', title: 'Nodes', page: nodesPage },
+  { path: 'buckets', title: 'Buckets', page: bucketsPage },
+  { path: 'key', title: 'Key', page: keyPage },
+  { path: 'staleness', title: 'Staleness', page: stalenessPage, ofCluster: true },
+  { path: 'changes', title: 'Changes', page: changesPage, ofCluster: true },
+  { path: 'users', title: 'Users', page: usersPage, ofCluster: true },
+  ...(labPage ? [{ path: 'lab', title: 'Laboratory', page: labPage }] : []),
+];
+
+const part = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
+
+let leaving = new AbortController();
+let loggedOut = false;
+
+async function show() {
+  leaving.abort();
+  leaving = new AbortController();
+  const { signal } = leaving;
+  const [path, query] = location.hash.replace(/^#\/?/, '').split('?');
+  const chosen = pages.find((p) => p.path === path) ?? pages[0];
+  document.title = `${chosen.title} · Dunlin`;
+  put(part('nav'), !loggedOut && pages.filter((p) => cluster.whole || !p.ofCluster).map((p) =>
+    h('a', { id: `to-${p.path}`, href: `#/${p.path}`, 'aria-current': p === chosen && 'page' }, p.title)));
+  const main = h('div', { class: 'page' });
+  const focused = document.activeElement?.id;
+  put(part('page'), main);
+  if (loggedOut) put(main, login());
+  else await chosen.page(main, new URLSearchParams(query), signal);
+  if (focused) document.getElementById(focused)?.focus();
+  main.dataset.ready = loggedOut ? 'login' : chosen.title;
+}
+
+function logOut() {
+  setToken('');
+  location.reload();
+}
+
+function drawFrame() {
+  const { tone, sentence, advice, command: line } = verdict();
+  part('verdict').className = `verdict ${tone}`;
+  refresh(part('verdict'), h('h1', {}, sentence), line || advice ? h('div', { class: 'help' }, advice && h('p', {}, advice), line && command(line)) : null);
+  const open = cluster.members.some((m) => m.name === cluster.node && m.access === 'open');
+  refresh(part('who'),
+    open && h('span', { title: 'Anyone who reaches this node may change everything.' }, badge('plain', 'no login required')),
+    cluster.node && h('span', {}, `seen from ${cluster.node}`),
+    token() && h('button', { class: 'quiet', click: logOut }, 'Log out'));
+  if (cluster.status === 401 && !loggedOut) {
+    loggedOut = true;
+    show();
+  }
+}
+
+// Leaving a page aborts its requests and loops, which is no error.
+addEventListener('unhandledrejection', (e) => e.reason?.name === 'AbortError' && e.preventDefault());
+addEventListener('hashchange', show);
+follow(drawFrame);
+let first = true;
+every(2000, async () => {
+  if (!loggedOut) await poll();
+  if (first && !loggedOut) show();
+  first = false;
+});

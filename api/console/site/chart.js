@@ -1,0 +1,89 @@
+// Charts: lines over time, bars, and the time line of a trace. Labels are HTML, so they keep their size on a narrow page.
+
+import { colour } from './cluster.js';
+import { h, svg } from './dom.js';
+import { clock, duration } from './format.js';
+
+/**
+ * The next of 1, 2, 5, 10, … from a value on. An axis that ends there seldom moves.
+ * @param {number} value
+ */
+function roundUp(value) {
+  const power = 10 ** Math.floor(Math.log10(value || 1));
+  return power * ([1, 2, 5].find((x) => x * power >= value) ?? 10);
+}
+
+/**
+ * A node's name beside its colour.
+ * @param {string} name
+ */
+export const nodeName = (name) => h('span', { class: `node ${colour(name)}` }, name);
+
+/**
+ * @param {{name: string, points: [number, number][]}[]} series  Unix milliseconds and values
+ * @param {{from: number, to: number, step: number, unit: number, format: (value: number) => string}} axes
+ *   A line breaks where samples are missing. The top of the chart is a round number of units.
+ */
+export function lines(series, { from, to, step, unit, format }) {
+  const top = unit * roundUp(Math.max(0, ...series.flatMap((s) => s.points.map(([, v]) => v))) / unit);
+  const path = (/** @type {[number, number][]} */ points) => points.map(([t, v], i) =>
+    `${i && t - points[i - 1][0] < 2.5 * step ? 'L' : 'M'}${(100 * (t - from) / (to - from)).toFixed(2)} ${(100 - 100 * v / top).toFixed(2)}h0`).join('');
+  return h('div', { class: 'chart' },
+    h('span', { class: 'axis' }, format(top)),
+    svg('svg', { viewBox: '0 0 100 100', preserveAspectRatio: 'none', 'aria-hidden': 'true' },
+      svg('path', { d: 'M0 0H100M0 50H100M0 100H100', class: 'grid' }),
+      series.map((s) => svg('path', { d: path(s.points), class: `line ${colour(s.name)}` }, svg('title', {}, s.name)))),
+    h('span', { class: 'axis ends' }, h('span', {}, clock(from)), h('span', {}, clock(to))));
+}
+
+/**
+ * @param {{label: import('./dom.js').Child, value: number, text: string, kind?: string}[]} rows
+ * @param {number} [top]  the value of a full bar
+ */
+export function bars(rows, top = Math.max(...rows.map((r) => r.value))) {
+  return h('div', { class: 'bars' }, rows.map((r) => [
+    h('span', {}, r.label),
+    h('span', { class: 'track' }, h('span', { class: `bar ${r.kind ?? 'c0'}`, '--size': r.value / (top || 1) })),
+    h('b', { class: 'number', 'data-value': r.value }, r.text)]));
+}
+
+/** @typedef {{us: number, node: string, kind: string, detail?: string}} Step */
+
+/** The steps that begin a wait for a node, and the words for them. */
+const BEGINS = new Map([
+  ['mint', 'applied'], ['send', 'sent'], ['hint', 'sent as a hint'], ['ask', 'asked'], ['forward', 'forwarded'],
+  ['prepare', 'prepare sent'], ['accept', 'accept sent'],
+]);
+
+/**
+ * Pairs each step that begins a wait with the node's next answer.
+ * @param {Step[]} steps
+ */
+export function spans(steps) {
+  /** @type {{begin: Step, end?: Step}[]} */
+  const out = [];
+  for (const step of steps) {
+    const open = out.find((s) => s.begin.node === step.node && !s.end && s.begin.kind !== 'forward');
+    if (BEGINS.has(step.kind)) out.push({ begin: step });
+    else if (step.kind === 'answer' && open) open.end = step;
+    else if (step.kind === 'answer') out.push({ begin: step, end: step }); // the coordinator has read its own copy
+  }
+  return out.filter((s) => s.begin.kind !== 'forward');
+}
+
+/**
+ * Draws a trace: a lane for each wait, and a line at the moment of the answer to the client.
+ * @param {Step[]} steps
+ */
+export function timeline(steps) {
+  const total = Math.max(1, ...steps.map((s) => s.us));
+  const words = (/** @type {Step} */ end) => (end.detail === 'fsynced' ? 'on disk and acknowledged' : end.detail ?? 'answered');
+  const lanes = spans(steps).map(({ begin, end }) => [
+    nodeName(begin.node),
+    h('div', { class: 'lane', 'data-ms': end && end.us / 1000 },
+      h('span', { class: `span ${colour(begin.node)}${end ? '' : ' open'}`, '--from': begin.us / total, '--size': ((end?.us ?? total) - begin.us) / total }),
+      h('span', { class: 'words' }, begin !== end && `${BEGINS.get(begin.kind)} at ${duration(begin.us / 1000)} → `,
+        end ? `${words(end)} at ${duration(end.us / 1000)}` : 'still under way'))]);
+  return h('div', { class: 'timeline' }, lanes,
+    h('span', {}), h('b', { class: 'answered', 'data-ms': total / 1000 }, `client answered at ${duration(total / 1000)}`));
+}

@@ -1,0 +1,98 @@
+// The state of the cluster, which all pages share.
+
+import { request } from './api.js';
+
+/** @typedef {{time: string, requests: number, errors: number, p99_ms: number, disk_free: number, disk_total: number, hints: number}} Sample */
+/**
+ * @typedef {object} Transfers
+ * @property {boolean} changing
+ * @property {string[]} waiting_for
+ * @property {string[]} from
+ * @property {number} partitions_to_fill
+ * @property {number} partitions_filled
+ * @property {number} partitions_to_drop
+ * @property {number} bytes
+ * @property {number} bytes_per_second
+ * @property {number} remaining_seconds
+ */
+/**
+ * A member has the fields from `ready` on only if the user may read the cluster.
+ * @typedef {object} Member
+ * @property {string} id
+ * @property {string} name
+ * @property {string} zone
+ * @property {string} state
+ * @property {boolean} alive
+ * @property {number} partitions
+ * @property {string} [silent_since]
+ * @property {boolean | null} [ready]
+ * @property {string} [reason]
+ * @property {string[]} [degraded]
+ * @property {string} [access]
+ * @property {number} [clock_offset_seconds]
+ * @property {string} [started]
+ * @property {Sample} [vitals]
+ * @property {Transfers} [transfers]
+ */
+/** @typedef {{epoch: number, n: number, partitions: number, members: {id: string}[], owners: number[][]}} Ring */
+
+export const cluster = {
+  /** The status of the last answer; 0: none came; -1: nothing was asked yet. */
+  status: -1,
+  /** When the node last answered, in Unix milliseconds. */
+  heard: Date.now(),
+  /** The node that answers. */
+  node: '',
+  /** The user may read the reports of the members. */
+  whole: true,
+  /** @type {Member[]} */
+  members: [],
+  /** @type {Ring | null} */
+  ring: null,
+};
+
+const changes = new EventTarget();
+
+/**
+ * Calls a function now, and after each answer.
+ * @param {() => void} f
+ * @param {AbortSignal} [signal]
+ */
+export function follow(f, signal) {
+  changes.addEventListener('change', f, { signal });
+  f();
+}
+
+/** Asks the node once. */
+export async function poll() {
+  const ask = (/** @type {string} */ path) => request(path, { limit: 5000 });
+  let answer = await ask(cluster.whole ? 'cluster/overview' : 'cluster/members');
+  if (answer.status === 403 && cluster.whole) {
+    cluster.whole = false;
+    answer = await ask('cluster/members');
+  }
+  cluster.status = answer.status;
+  if (answer.ok) {
+    Object.assign(cluster, { heard: Date.now(), node: answer.headers.get('Dunlin-Node'), members: answer.json.members });
+    if (cluster.whole && answer.json.epoch && cluster.ring?.epoch !== answer.json.epoch) {
+      const ring = await ask('cluster/ring');
+      cluster.ring = ring.ok ? ring.json : null;
+    }
+  }
+  changes.dispatchEvent(new Event('change'));
+}
+
+/** The nodes that own partitions, or are about to. */
+export const owners = () => cluster.members.filter((m) => ['member', 'joining', 'leaving'].includes(m.state));
+
+/**
+ * Gossip takes seconds to declare a node dead. A node that gives no report counts as silent before that.
+ * @param {Member} m
+ */
+export const silent = (m) => !m.alive || m.ready === null;
+
+/**
+ * The CSS class with a node's colour.
+ * @param {string} name
+ */
+export const colour = (name) => `c${Math.max(cluster.members.findIndex((m) => m.name === name), 0) % 8}`;

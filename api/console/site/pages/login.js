@@ -1,0 +1,18 @@
+import { setToken, token } from '../api.js';
+import { card, command, field, form, h, notice, put } from '../dom.js';
+
+/** The form that takes a token. */
+export function login() {
+  const input = h('input', { id: 'token', type: 'password', required: true, autocomplete: 'off', placeholder: 'dnl_…', class: 'wide' });
+  const refusal = h('div', {}, token() && notice('bad', 'The node does not accept this token here. It may be unknown, expired or revoked.'));
+  const submit = () => {
+    const text = input.value.trim();
+    if (!/^[!-~]+$/.test(text)) return put(refusal, notice('bad', 'A token has only ASCII letters, digits and signs, and no spaces.'));
+    setToken(text);
+    return location.reload();
+  };
+  return card('Log in', 'The token stays in this tab, and is forgotten when you close it.',
+    form(submit, field('Token', input), h('button', { class: 'primary' }, 'Log in')), refusal,
+    h('p', { class: 'note' }, 'With the cluster’s secret in DUNLIN_SECRET_FILE, this prints a token for five minutes:'),
+    command('dunlin token operator'));
+}

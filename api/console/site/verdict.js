@@ -1,0 +1,94 @@
+// The one sentence on top of each page.
+
+import { root } from './api.js';
+import { cluster, owners, silent } from './cluster.js';
+import { clock, list, percent, quote } from './format.js';
+
+/** @typedef {import('./cluster.js').Member} Member */
+/** @typedef {{tone: import('./dom.js').Tone, sentence: string, advice?: string, command?: string}} Verdict */
+
+const CLOCK_LIMIT = 2; // seconds
+
+/** @param {string} words */
+export const dunlin = (words) => `dunlin ${words} --url ${quote(root.href.replace(/\/$/, ''))}`;
+
+/** @param {Member[]} members */
+const names = (members) => list(members.map((m) => m.name));
+
+/**
+ * The share of the partitions that have no majority of primaries among the other members.
+ * @param {import('./cluster.js').Ring} ring
+ * @param {Member[]} away
+ */
+function withoutMajority(ring, away) {
+  const gone = ring.members.map(({ id }) => away.some((m) => m.id === id));
+  return ring.owners.filter((o) => 2 * o.filter((i) => !gone[i]).length <= o.length).length / ring.owners.length;
+}
+
+/**
+ * @param {Member[]} down
+ * @param {Member[]} unready
+ * @returns {Verdict}
+ */
+function outage(down, unready) {
+  const [since] = down.flatMap((m) => m.silent_since ?? []).sort();
+  const fact = `${names(down)} ${down.length > 1 ? 'do' : 'does'} not answer${since ? ` since ${clock(since)}` : ''}`;
+  const help = {
+    advice: `Start ${down.length > 1 ? 'them' : 'it'} again. If ${down[0].name} is lost for good, plan its removal:`,
+    command: dunlin(`plan remove ${quote(down[0].name)}`),
+  };
+  if (!cluster.ring) return { tone: 'warn', sentence: `${fact}.`, ...help };
+  const share = withoutMajority(cluster.ring, [...down, ...unready]);
+  if (share > 0) return { tone: 'bad', sentence: `${fact}; ${share < 1 ? `${percent(share)} of the` : 'all'} keys lack a majority of their replicas.`, ...help };
+  const full = owners().filter(isFull);
+  if (full.length) return { tone: 'bad', sentence: `${fact}, and the disk of ${names(full)} is full.`, ...help };
+  return { tone: 'warn', sentence: `${fact}; reads and writes go on.`, ...help };
+}
+
+/** @param {Member} m */
+export const isFull = (m) => m.degraded?.some((line) => line.startsWith('disk full')) ?? false;
+
+/**
+ * The members whose clocks are further from the median than `dunlin status` allows.
+ * @param {Member[]} members
+ */
+function wrongClocks(members) {
+  const offsets = members.flatMap((m) => m.clock_offset_seconds ?? []).sort((a, b) => a - b);
+  const median = offsets[offsets.length >> 1];
+  return members.filter((m) => Math.abs((m.clock_offset_seconds ?? median) - median) > CLOCK_LIMIT);
+}
+
+/** @returns {Verdict} */
+export function verdict() {
+  if (cluster.status < 0) return { tone: 'plain', sentence: 'Asking the cluster…' };
+  if (cluster.status === 401) return { tone: 'plain', sentence: 'This cluster requires a token.' };
+  if (cluster.status !== 200) {
+    return {
+      tone: 'bad', sentence: `${cluster.node || 'The node'} does not answer this page since ${clock(cluster.heard)}.`,
+      advice: 'The figures below are from before. Open the console of another node.',
+    };
+  }
+  const all = owners();
+  const down = all.filter(silent);
+  const unready = all.filter((m) => m.alive && m.ready === false);
+  const full = all.filter(isFull);
+  const degraded = all.find((m) => m.degraded?.length);
+  const status = dunlin('status');
+  if (!all.length) return { tone: 'warn', sentence: `${cluster.node} belongs to no cluster yet.`, advice: 'See what it waits for:', command: status };
+  if (down.length) return outage(down, unready);
+  if (full.length) {
+    return {
+      tone: 'bad', sentence: `${names(full)} ${full.length > 1 ? 'refuse values; their disks are' : 'refuses values; its disk is'} full.`,
+      advice: 'Free some space, delete keys, or add a member. See how much is missing:', command: status,
+    };
+  }
+  if (unready.length) return { tone: 'warn', sentence: `${names(unready)} ${unready.length > 1 ? 'are' : 'is'} not ready: ${unready[0].reason}.`, command: status };
+  if (degraded) return { tone: 'warn', sentence: `${degraded.name} reports: ${degraded.degraded?.[0]}.`, command: status };
+  const wrong = wrongClocks(all);
+  if (wrong.length) return { tone: 'warn', sentence: `The clock of ${names(wrong)} differs from the others.`, advice: 'Run NTP on all machines. See by how much:', command: status };
+  const answer = all.length > 1 ? `All ${all.length} members answer` : 'The only member answers';
+  const moving = all.filter((m) => m.state !== 'member');
+  if (!moving.length && !all.some((m) => m.transfers?.changing)) return { tone: 'good', sentence: `${answer}.` };
+  const change = moving.length ? `${moving[0].name} is ${moving[0].state}` : 'partitions are moving';
+  return { tone: 'good', sentence: `${answer}; ${change}.`, advice: 'Follow the change:', command: dunlin('status --watch') };
+}

@@ -1,0 +1,76 @@
+package lab
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"strings"
+
+	"github.com/dunlindb/dunlin/internal/cluster"
+	"github.com/dunlindb/dunlin/internal/dev/links"
+	"github.com/dunlindb/dunlin/internal/node"
+	"github.com/dunlindb/dunlin/internal/storage"
+	"github.com/dunlindb/dunlin/internal/transport"
+)
+
+// controlFile is the descriptor of the socket that Launch passes to a node.
+const controlFile = 3
+
+// NodeDeps is for a process that Launch has started. It returns the world of a node whose links the laboratory controls. The node
+// gossips at the address gossip, and passes requests for /lab/ on to the address lab.
+func NodeDeps(lab, gossip string) (node.Deps, error) {
+	l := new(links.Links)
+	control := os.NewFile(controlFile, "lab")
+	tables := json.NewDecoder(control)
+	if err := applyTable(tables, l, control); err != nil {
+		return node.Deps{}, fmt.Errorf("only dunlin dev --lab starts such a node: %w", err)
+	}
+	go func() {
+		for applyTable(tables, l, control) == nil {
+		}
+	}()
+	packets, err := l.Gossip(gossip)
+	if err != nil {
+		return node.Deps{}, err
+	}
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: lab})
+	return node.Deps{
+		Network: network{transport.TCP(), l},
+		Tune:    func(_ *storage.Options, c *cluster.Config) { c.Transport = packets },
+		Wrap: func(next http.Handler) http.Handler {
+			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if strings.HasPrefix(r.URL.Path, "/lab/") {
+					proxy.ServeHTTP(w, r)
+					return
+				}
+				next.ServeHTTP(w, r)
+			})
+		},
+	}, nil
+}
+
+func applyTable(tables *json.Decoder, l *links.Links, confirm io.Writer) error {
+	var t links.Table
+	if err := tables.Decode(&t); err != nil {
+		return err
+	}
+	l.Set(t)
+	_, err := confirm.Write([]byte{1})
+	return err
+}
+
+// network dials through the links.
+type network struct {
+	transport.Network
+	links *links.Links
+}
+
+func (n network) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return n.links.Dial(ctx, addr, n.Network.Dial)
+}
