@@ -138,6 +138,7 @@ func (s *state) change(c Change, dot vclock.Dot, stamp vclock.Stamp) {
 			r.cutTo, r.cutSum = r.to, r.sum
 		}
 		s.entries, s.base = nil, 0
+		s.voidRepeats()
 	}
 	s.extendRow(dot).sum += c.amount
 	if c.typ == Set {

@@ -209,7 +209,7 @@ func (log writes) values(h history) map[string]string {
 	return out
 }
 
-// count returns the sum of the requests in h that no delete has seen, and the attempts that repeat an earlier one.
+// count returns the sum of the requests in h that no delete has seen, and the attempts that repeat an earlier or a deleted one.
 func (log writes) count(h history) (sum int64, seconds []int) {
 	sum, _ = strconv.ParseInt(log.values(h)[""], 10, 64)
 	for i, w := range log {
@@ -219,7 +219,7 @@ func (log writes) count(h history) (sum int64, seconds []int) {
 		second := false
 		for j, v := range log {
 			first := v.stamp < w.stamp || v.stamp == w.stamp && v.dot.Compare(w.dot) < 0
-			second = second || h.has(j) && w.Request.Client && v.Request == w.Request && first
+			second = second || h.has(j) && w.Request.Client && v.Request == w.Request && (first || !log.stands(h, j, ""))
 		}
 		if second {
 			seconds = append(seconds, i)

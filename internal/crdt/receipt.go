@@ -32,7 +32,7 @@ type receipt struct {
 	stamp   vclock.Stamp
 	dot     vclock.Dot
 	amount  int64
-	void    bool // an earlier attempt of the request was applied, too
+	void    bool // an earlier attempt of the request was applied, too, or an attempt was cut
 }
 
 // receiptOf returns the receipt of a write that has minted the sibling.
@@ -62,15 +62,27 @@ func (s *state) subtracts(r *receipt) bool {
 	return row != nil && r.dot.Counter > row.cutTo
 }
 
-// addReceipts adds sorted receipts, and makes all but the first attempt of each request void.
+// addReceipts adds sorted receipts, and voids repeats by the present rows.
 func (s *state) addReceipts(more []receipt) {
-	if len(more) == 0 {
-		return
+	if len(more) > 0 {
+		s.receipts = union(s.receipts, more, compareReceipts, func(r, other *receipt) { r.void = r.void || other.void })
 	}
-	s.receipts = union(s.receipts, more, compareReceipts, func(r, other *receipt) { r.void = r.void || other.void })
+	s.voidRepeats()
+}
+
+// voidRepeats makes all but the first attempt of each request void. If a delete or a whole value has cut a later attempt, it has
+// removed the request, so the first attempt is void, too.
+func (s *state) voidRepeats() {
+	first := 0
 	for i := 1; i < len(s.receipts); i++ {
-		if s.receipts[i].request == s.receipts[i-1].request {
-			s.receipts[i].void = true
+		r := &s.receipts[i]
+		if r.request != s.receipts[first].request {
+			first = i
+			continue
+		}
+		r.void = true
+		if row := s.rowOf(r.dot); row != nil && r.dot.Counter <= row.cutTo {
+			s.receipts[first].void = true
 		}
 	}
 }
