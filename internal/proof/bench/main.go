@@ -126,7 +126,7 @@ func parse(args []string, w io.Writer) (settings, error) {
 	case s.Rounds < 1:
 		return s, fmt.Errorf("--rounds: %d is less than 1", s.Rounds)
 	case several || s.asked != "" && (s.Rate <= 0 || s.only != "" || s.from != "" && s.asked != "growth"):
-		return s, errors.New("--healing, --join, --profile, --growth, --frozen, --overload, --worn, --staleness, --counters, --batches: need a --rate, and are not for each other, --servers or (but --growth) --from")
+		return s, errors.New("--healing, --join, --profile, --growth, --frozen, --overload, --worn, --staleness, --counters, --strong, --batches: need a --rate, and are not for each other, --servers or (but --growth) --from")
 	case s.Flood < time.Second:
 		return s, fmt.Errorf("--flood: %v is less than a second", s.Flood)
 	case s.Window < time.Second:
@@ -212,6 +212,7 @@ var modes = []mode{
 	{"staleness", "how often reads of Dunlin miss a write, beside what the cluster predicts", alone(measureStaleness)},
 	{"batches", "what a record costs in a batch of Dunlin, beside a transaction of etcd", measureBatches},
 	{"counters", "what increments of many keys and of one cost Dunlin, beside its PUT and etcd's transactions", alone(measureCounters)},
+	{"strong", "what a strong bucket costs, and the loss of its busiest node, beside quorums and etcd", alone(measureStrong)},
 }
 
 // mode is what is asked for.
