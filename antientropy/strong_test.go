@@ -16,10 +16,11 @@ func TestStrongKeysAreHealedOnlyAfterTheirVotesHaveEnded(t *testing.T) {
 		w.writeAll(k, "v")
 		record.damage(k)
 		record.s.Heal(k)
-		store.store.setMark(k.Partition, replica.MarkDamaged)
+		other := (k.Partition + 1) % 8
+		store.store.setMark(other, replica.MarkDamaged)
 		check := func(damaged bool) {
 			got, err := record.store.Get(k)
-			if mark, _ := store.store.Marks(k.Partition); err != nil || (got.Corrupt || got.Incomplete) != damaged || (mark != 0) != damaged {
+			if mark, _ := store.store.Marks(other); err != nil || (got.Corrupt || got.Incomplete) != damaged || (mark != 0) != damaged {
 				t.Errorf("record %+v, %v, mark %d; want damaged: %v", got, err, mark, damaged)
 			}
 		}

@@ -142,9 +142,9 @@ func TestEndedEpochFencesOldRequests(t *testing.T) {
 			}
 			return delivered
 		})
-		res, failure := c.conduct(context.Background(), &Request{Bucket: "b", Key: "k"})
-		if failure != nil || res.Found {
-			t.Errorf("read %q, %v", res.Value, failure)
+		res, failure := c.conduct(context.Background(), &Request{Bucket: "b", Key: "k", Op: lock(time.Minute)})
+		if failure != nil || res.Verdict != register.Done {
+			t.Errorf("the deleted value is back: %+v, %v", res, failure)
 		}
 	})
 }

@@ -26,7 +26,7 @@ func (ps proofs) of(m mutant) string {
 }
 
 // tested are the bugs that a test of a package finds, or a story: they need one order of events, or no whole cluster.
-var tested = proofs{
+var tested = append(proofs{
 	{mutant{
 		"rounds-of-moved", "a reap round waits for keys that have left its partition",
 		"internal/reaper/pass.go", "return rg.Partition(s.Key.Bucket, s.Key.Key) != o.partition", "return rg.Partition(s.Key.Bucket, s.Key.Key) != o.partition && !PLANTED",
@@ -233,6 +233,6 @@ var tested = proofs{
 		"session-old-members", "a session takes a hint for delivered although a node may have joined",
 		"coordinator/session.go", "	return !doubt.Load()", "	return !doubt.Load() || PLANTED",
 	}, "coordinator TestASessionFindsTheHintOfAJoinerThatTheReaderHasNotHeardOf"},
-}
+}, strongRules...)
 
 const sessions = "coordinator TestSessionsReadWhatTheyHaveSeen"
