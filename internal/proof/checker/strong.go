@@ -148,7 +148,7 @@ func (r register) apply(o *StrongOp, opt *Options) (after register, ok bool) {
 	after = register{found: true, value: value, fence: r.fence, floor: r.floor}
 	if o.TTL > 0 {
 		// Clocks that are wrong may make a value last longer. Only clocks that jump may make it shorter.
-		after.from, after.until = o.Begin+o.TTL-opt.Jump-time.Millisecond, o.End+o.TTL+opt.Skew+time.Millisecond
+		after.from, after.until = o.Begin+o.TTL-opt.Jump-time.Millisecond, o.End+o.TTL+opt.Skew+opt.Jump+time.Millisecond
 		if o.Unknown {
 			after.until = math.MaxInt64
 		}

@@ -251,6 +251,9 @@ func (s *strike) number() {
 	if s.w.plan.LWW && s.coin(1) {
 		bucket = bucketLWW
 	}
+	if s.w.plan.Strong && s.coin(2) && (n > 2 || s.w.plan.Losses == 0) {
+		bucket = s.w.workloadOptions().StrongBucket()
+	}
 	s.w.count(s.name, "%s gets %d, by %s", bucket, n, via.name)
 	s.during(func() { s.w.renumber(via, s.patience(), bucket, n) }, via)
 }

@@ -25,6 +25,7 @@ type Plan struct {
 	Retries   bool
 	LWW       bool
 	Typed     bool // further clients change counters, sets and documents
+	Strong    bool // further clients use a strong bucket
 	OS        bool // durability "os": a crash loses what was not synced lately
 	Reap      time.Duration
 	NetFaults netFaults
@@ -57,10 +58,10 @@ func (p *Plan) changing() bool { return len(p.Changes) > 0 }
 func (p Plan) String() string {
 	w := p.NetFaults
 	text := fmt.Sprintf("seed %d: %d nodes, %d zones, %d partitions, %v of faults (%s; one every %v, at most %d at once), "+
-		"%d clients, %d keys, once %d %%, pause %v, values to %d, strict r=%d w=%d, least %v, retries %v, lww %v, typed %v, os %v, reap after %v, "+
+		"%d clients, %d keys, once %d %%, pause %v, values to %d, strict r=%d w=%d, least %v, retries %v, lww %v, typed %v, strong %v, os %v, reap after %v, "+
 		"hints to %d bytes, delay %v..%v, spikes %.3f, loss %.2f, duplicates %.2f, fsync to %v, skew to %v, addresses change %v, churn %d %%, patience %v",
 		p.Seed, p.Nodes, p.Zones, p.Parts, p.Length, strings.Join(p.Faults, " "), p.Gap, p.AtOnce,
-		p.Clients, p.Keys, p.Once, p.Pause, p.Size, p.R, p.W, p.Least, p.Retries, p.LWW, p.Typed, p.OS, p.Reap,
+		p.Clients, p.Keys, p.Once, p.Pause, p.Size, p.R, p.W, p.Least, p.Retries, p.LWW, p.Typed, p.Strong, p.OS, p.Reap,
 		p.HintBytes, w.least, w.most, w.spike, w.loss, w.duplicate, p.Fsync, p.Skew, p.Move, p.Churn, p.Patience)
 	if p.changing() {
 		text += fmt.Sprintf(", changes of the members (%s; one every %v, by %d at once, %d spare nodes, at most %d lost, w at least %d)",
@@ -167,11 +168,20 @@ func Draw(seed uint64) Plan {
 	p.drawNewcomer()
 	p.drawSituations()
 	p.Typed = rand.New(rand.NewPCG(seed, typedStream)).IntN(100) < 40 && !p.OS // a power cut may take a bucket's type
+	p.Strong = rand.New(rand.NewPCG(seed, strongStream)).IntN(100) < 50 && p.keepsMajorities()
 	return p
 }
 
-// typedStream draws Plan.Typed.
-const typedStream = 1 << 20
+// typedStream draws Plan.Typed, and strongStream Plan.Strong.
+const (
+	typedStream  = 1 << 20
+	strongStream = 1 << 21
+)
+
+// keepsMajorities reports whether at most one copy of a key can be lost, as a strong bucket with three copies requires.
+func (p *Plan) keepsMajorities() bool {
+	return !p.OS && p.changes["majority lost"] == 0 && (p.Losses == 0 || p.Losses == 1 && p.Frail == "")
+}
 
 // rareStream makes the draws of drawRare. With this number the older of testdata/seeds.txt draw nothing more.
 const rareStream = 328

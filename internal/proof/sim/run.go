@@ -30,7 +30,7 @@ func Run(p Plan, log *slog.Logger) *Result {
 	w.breach(w.play(res))
 	w.breach(w.close())
 	res.Faults = w.counted()
-	w.history.Options.Skew = w.skew()
+	w.history.Options.Skew, w.history.Options.Jump = w.skew(), w.jumped()
 	res.Violations = w.history.Judge()
 	res.Simulated = w.since()
 	return res

@@ -219,6 +219,9 @@ func (w *world) workloadOptions() workload.Options {
 	if p.Typed {
 		o.TypedClients = min(p.Clients, 3)
 	}
+	if p.Strong {
+		o.StrongClients = min(p.Clients, 4)
+	}
 	for _, m := range w.members {
 		o.Nodes = append(o.Nodes, workload.Node{Name: m.name, URL: m.url, Out: func() bool { return !m.is(serving) }})
 	}
@@ -317,6 +320,14 @@ func (w *world) skew() time.Duration {
 		least, most = min(least, m.least), max(most, m.most)
 	}
 	return most - least + time.Millisecond // stamps have whole milliseconds
+}
+
+// jumped is the most by which one clock has jumped.
+func (w *world) jumped() (most time.Duration) {
+	for _, m := range w.members {
+		most = max(most, m.most-m.least)
+	}
+	return most
 }
 
 // counted lists the faults that struck.

@@ -20,6 +20,8 @@ const (
 	bucketLWW = "torture-lww"
 	keys      = 64
 	tellPause = 10 * time.Second
+	// maxStrongClients keeps the search for an order of concurrent requests short.
+	maxStrongClients = 6
 )
 
 // Result is what came of a run.
@@ -67,7 +69,7 @@ func Run(ctx context.Context, opt Options) (res *Result, err error) {
 	q := quorums[rand.New(rand.NewPCG(opt.Seed, 1<<34)).IntN(len(quorums))]
 	r := &run{cluster: c, opt: opt, r: q[0], w: q[1], begin: time.Now(), counts: map[string]int{}, history: &checker.History{
 		Title:   fmt.Sprintf("torture, seed %d, %d nodes, durability %s, strict requests with R=%d and W=%d", opt.Seed, opt.Nodes, opt.Durability, q[0], q[1]),
-		Options: checker.Options{N: replicas, LWW: []string{bucketLWW}},
+		Options: checker.Options{N: replicas, LWW: []string{bucketLWW}, Jump: 10 * time.Millisecond},
 	}}
 	r.introduce()
 	if err := r.found(ctx); err != nil {
@@ -151,8 +153,12 @@ func (r *run) makeBucket(ctx context.Context, name, properties string) (err erro
 }
 
 func (r *run) workload() workload.Options {
+	strongClients := (r.opt.Clients + 2) / 3
+	if r.opt.Durability == "os" { // such nodes refuse strong buckets
+		strongClients = 0
+	}
 	return workload.Options{
-		Nodes: r.reachable(), Clients: r.opt.Clients, TypedClients: (r.opt.Clients + 2) / 3,
+		Nodes: r.reachable(), Clients: r.opt.Clients, TypedClients: (r.opt.Clients + 2) / 3, StrongClients: min(strongClients, maxStrongClients),
 		Keys: keys, Bucket: bucket, LWW: bucketLWW, Seed: r.opt.Seed,
 		N: replicas, StrictR: r.r, StrictW: r.w, Least: true, ValueSize: 2000, Once: 10, MaxOnce: 2000, Wear: 200, Sessions: true,
 		Pause: 5 * time.Millisecond, Timeout: 2 * time.Second,

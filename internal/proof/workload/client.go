@@ -29,6 +29,8 @@ type client struct {
 	n      int
 	only   *Node // that it asks; nil: any
 
+	versions map[string]uint64 // of strong keys: the last that it was told
+
 	contest string // in which it takes part
 	session string // what it has seen, as the latest answer has it; empty: it has none
 }

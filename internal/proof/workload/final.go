@@ -57,6 +57,7 @@ func (c *Workload) Conclude(client *http.Client) {
 			h.Breach(bucket, err.Error())
 		}
 	}
+	c.concludeStrong(client)
 }
 
 // errUnheard is wrapped by errors that say only that somebody does not answer now.

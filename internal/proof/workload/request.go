@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"strings"
@@ -14,7 +15,8 @@ import (
 // request is a request as it is sent, again and again if need be.
 type request struct {
 	method, path, body, token, idempotency string
-	session                                string // what its client has seen; empty: it has no session
+	session                                string      // what its client has seen; empty: it has no session
+	header                                 http.Header // further fields
 
 	twice    bool // to two nodes at the same time
 	attempts int  // at most, if it has an Idempotency-Key; 0: four
@@ -35,6 +37,7 @@ func exchange(client *http.Client, q request) (a answer, err error) {
 		return a, err
 	}
 	req.ContentLength = int64(len(q.body))
+	maps.Copy(req.Header, q.header)
 	req.Header.Set("Accept", "application/json")
 	if q.token != "" {
 		req.Header.Set("Dunlin-Context", q.token)

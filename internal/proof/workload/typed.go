@@ -29,6 +29,9 @@ func (o Options) Buckets() map[string]string {
 	if o.LWW != "" {
 		out[o.LWW] = `{"conflict":"lww"}`
 	}
+	if o.StrongClients > 0 {
+		out[o.StrongBucket()] = `{"consistency":"strong"}`
+	}
 	if o.TypedClients > 0 {
 		for _, t := range typeNames {
 			out[o.Bucket+"-"+t] = `{"type":"` + t + `"}`

@@ -34,12 +34,14 @@ type Options struct {
 	Clients int
 	// TypedClients are further clients, who change counters, sets and documents in buckets of their own. At most Clients.
 	TypedClients int
-	Keys         int // of each bucket
-	Bucket       string
-	LWW          string        // another bucket, in which the last writer wins; empty: none
-	Pause        time.Duration // between two operations of a client, on average
-	Timeout      time.Duration // of a request, as a parameter
-	N            int           // replicas of a key
+	// StrongClients are further clients, who use a strong bucket. At most Clients.
+	StrongClients int
+	Keys          int // of each bucket
+	Bucket        string
+	LWW           string        // another bucket, in which the last writer wins; empty: none
+	Pause         time.Duration // between two operations of a client, on average
+	Timeout       time.Duration // of a request, as a parameter
+	N             int           // replicas of a key
 	// StrictR and StrictW are the quorums of strict requests, together more than N.
 	StrictR, StrictW int
 	// Words: strict requests name their quorums in words, which mean another number when a bucket gets another number of
@@ -82,6 +84,7 @@ type Workload struct {
 	once       []place        // the keys that were written once
 	slots      []slot         // the other keys
 	typed      []slot         // the keys of typed clients; uses counts a key's names
+	strong     []slot         // the keys of strong clients
 	guests     []place        // the keys of guests
 	tried      int            // names for them
 	guestUses  int
@@ -101,18 +104,24 @@ func Start(opt Options, history *checker.History) *Workload {
 	if opt.TypedClients > 0 {
 		c.typed = make([]slot, len(typeNames)*typedKeys)
 	}
+	if opt.StrongClients > 0 {
+		c.strong = make([]slot, strongKeys)
+	}
 	for id := range opt.Clients {
 		c.start(ctx, id, uint64(id), (*client).step)
 	}
 	for id := range opt.TypedClients {
 		c.start(ctx, id, 1<<40+uint64(id), (*client).typedStep)
 	}
+	for id := range opt.StrongClients {
+		c.start(ctx, id, 3<<40+uint64(id), (*client).strongStep)
+	}
 	return c
 }
 
 // start runs a client, which draws its choices from a stream of the seed, until ctx ends.
 func (c *Workload) start(ctx context.Context, id int, stream uint64, step func(*client)) {
-	one := &client{Workload: c, id: id, rnd: rand.New(rand.NewPCG(c.opt.Seed, stream)), memory: map[string]seen{}, http: c.opt.Client(id)}
+	one := &client{Workload: c, id: id, rnd: rand.New(rand.NewPCG(c.opt.Seed, stream)), memory: map[string]seen{}, versions: map[string]uint64{}, http: c.opt.Client(id)}
 	if c.opt.Sessions && id%2 == 1 {
 		one.session = "new"
 	}
