@@ -118,7 +118,7 @@ func (wr *write) checkStrongOptions() *web.Problem {
 	case !wr.adds():
 		return web.BadParameter(bound, bound+" bounds the result of add; send it with add")
 	case !wr.Strong:
-		return web.BadParameter(bound, "only a strong bucket can keep a number within bounds, and the bucket "+wr.Bucket+" is not strong")
+		return web.BadParameter(bound, bound+" needs a strong bucket, and the bucket "+wr.Bucket+" is not strong")
 	}
 	return nil
 }
