@@ -116,7 +116,7 @@ func (c *Client) Batch(ctx context.Context, ops []Op, opt Batch) ([]Result, erro
 		}
 	}
 	a, err := c.do(ctx, &request{
-		method: http.MethodPost, path: "/batch", query: q, body: body, repeat: repeatable(ops),
+		method: http.MethodPost, path: "/batch", query: q, body: body, repeat: repeatable(ops), since: "0",
 		header: http.Header{"Content-Type": {"application/x-ndjson"}},
 	})
 	if err != nil {

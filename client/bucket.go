@@ -10,6 +10,7 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 )
@@ -32,6 +33,10 @@ type Written struct {
 	Trace    []byte // with Write.Trace
 	Object   *Object
 	Key      string // of Create
+
+	ETag     string // of the key after the write; empty after a delete, or if the key has values that this client has not seen
+	Fence    uint64 // as Object.Fence
+	Repeated bool   // an earlier attempt with the same IdempotencyKey has taken effect, and this one has not
 }
 
 // path is the escaped URL path of a key. A key of dots alone is escaped too,
@@ -55,6 +60,11 @@ func checkKey(bucket, key string) error {
 // the Object is then still there when the key was deleted, without siblings
 // but with the context of the deletion. Safe to repeat.
 func (b *Bucket) Get(ctx context.Context, key string, opt Read) (*Object, error) {
+	return b.get(ctx, key, opt, 0)
+}
+
+// get is Get with a bound on each try; 0: none.
+func (b *Bucket) get(ctx context.Context, key string, opt Read, patience time.Duration) (*Object, error) {
 	if err := checkKey(b.name, key); err != nil {
 		return nil, err
 	}
@@ -65,12 +75,13 @@ func (b *Bucket) Get(ctx context.Context, key string, opt Read) (*Object, error)
 	// The value as it was written: net/http would decode gzip, and for * alone a proxy may pack.
 	h.Set("Accept-Encoding", "identity, *;q=0.5")
 	a, err := b.c.do(ctx, &request{
-		method: http.MethodGet, path: b.path(key), query: opt.query(), header: h, repeat: true,
+		method: http.MethodGet, path: b.path(key), query: opt.query(), header: h, repeat: true, patience: patience,
 		accept: []int{http.StatusMultipleChoices, http.StatusNotFound},
 	})
 	if err != nil {
 		return nil, err
 	}
+	b.c.versions.note(b.path(key), a)
 	if a.status == http.StatusNotFound {
 		return a.bare(), newProblem(a)
 	}
@@ -138,12 +149,15 @@ func (b *Bucket) send(ctx context.Context, r *request, opt Write) (*Written, *an
 	if opt.ReturnBody {
 		r.accept = []int{http.StatusMultipleChoices}
 	}
+	b.c.versions.prepareRetries(r, opt)
 	a, err := b.c.do(ctx, r)
 	if err != nil {
 		return nil, nil, err
 	}
+	b.c.versions.note(r.path, a)
 	bare := a.bare()
-	w := &Written{Context: bare.Context, Node: bare.Node, Acks: bare.Acks, Trace: bare.Trace}
+	w := &Written{Context: bare.Context, Node: bare.Node, Acks: bare.Acks, Trace: bare.Trace, ETag: bare.ETag, Fence: bare.Fence}
+	w.Repeated = a.header.Get("Dunlin-Repeated") == "true"
 	w.Siblings, _ = strconv.Atoi(a.header.Get("Dunlin-Siblings"))
 	if opt.ReturnBody && a.status != http.StatusNoContent {
 		if w.Object, err = a.object(); err != nil {

@@ -54,6 +54,7 @@ type Client struct {
 	turn      atomic.Uint64
 	mu        sync.Mutex // guards notBefore of the endpoints
 	endpoints []*endpoint
+	versions  versions
 }
 
 // endpoint is one node's base URL, and until when it asked to be left alone.

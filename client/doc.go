@@ -15,6 +15,9 @@
 // In a bucket with a type, the nodes merge: see Bucket.Add for counters, Bucket.ChangeSet
 // for sets, and Bucket.Patch for JSON documents.
 //
+// In a strong bucket, Bucket.Update is a compare-and-set, Bucket.Add keeps bounds,
+// and Bucket.Lock takes a lock.
+//
 // Any node answers any request. The client spreads requests over its endpoints
 // and repeats those that failed for a passing reason (503, 504, a broken
 // connection) at the next one until the context ends or the tries are used up.
@@ -24,5 +27,5 @@
 //
 // The package knows HTTP only: nothing of rings, clocks or membership, and a
 // context is opaque to it. A Client is safe for concurrent use and owns no
-// goroutine.
+// goroutine; a held Lock owns one.
 package client

@@ -26,6 +26,9 @@ type Object struct {
 	Acks     string          // replicas heard, e.g. "2/3"
 	Trace    json.RawMessage // with Read.Trace
 	Degraded bool            // too few replicas answered: newer values may be missing
+
+	Strong bool   // the bucket is strong
+	Fence  uint64 // of a strong key with a value: the version with which it came into being
 }
 
 // Sibling is one value that no other write has replaced.
@@ -87,6 +90,8 @@ func (a *answer) bare() *Object {
 		Acks:    a.header.Get("Dunlin-Acks"),
 
 		Degraded: a.degraded(),
+		Strong:   a.strong(),
+		Fence:    a.fence(),
 	}
 	if t := a.header.Get("Dunlin-Trace"); json.Valid([]byte(t)) {
 		o.Trace = json.RawMessage(t)

@@ -16,6 +16,7 @@ type Read struct {
 	Strict  bool          // no fallback may stand in (sloppy=false)
 	Timeout time.Duration // the node's time limit; 0: its default
 	Trace   bool          // ask for the time line, Object.Trace
+	Strong  bool          // fail with 409 unless the bucket is strong
 
 	// MaxStaleness has the node choose R: the lowest with which 99 of 100 reads see all writes that were answered longer ago.
 	MaxStaleness time.Duration
@@ -45,8 +46,14 @@ type Write struct {
 
 	ContentEncoding string // of the value, such as gzip; empty: none. Nothing is encoded or decoded by this package.
 
-	IfMatch     string // an ETag; checked, not atomic
-	IfNoneMatch string // an ETag or *; checked, not atomic
+	IfMatch     string // an ETag; atomic only in a strong bucket
+	IfNoneMatch string // an ETag or *; atomic only in a strong bucket
+
+	Strong   bool   // fail with 409 unless the bucket is strong
+	Min, Max *int64 // of Add in a strong bucket: bounds of the result, beyond which the error matches ErrPrecondition; nil: none
+	// Since marks a call that repeats an earlier one, whose outcome is unknown, with the same IdempotencyKey. It is an ETag that the
+	// key had before the earlier call, or "0". The client's own retries need none.
+	Since string
 
 	// IdempotencyKey names this write, so that the same one sent again has no
 	// second effect while the key remembers it. Empty: the client makes one for
@@ -79,7 +86,7 @@ func badParameter(name, detail string) error {
 }
 
 func (o Read) query() url.Values {
-	q := url.Values{}
+	q := consistency(o.Strong)
 	set(q, "r", o.R)
 	set(q, "pr", o.PR)
 	if o.MaxStaleness != 0 {
@@ -100,7 +107,14 @@ func (o Read) header() http.Header {
 }
 
 func (o Write) query() url.Values {
-	q := url.Values{}
+	q := consistency(o.Strong)
+	set(q, "since", o.Since)
+	if o.Min != nil {
+		set(q, "min", strconv.FormatInt(*o.Min, 10))
+	}
+	if o.Max != nil {
+		set(q, "max", strconv.FormatInt(*o.Max, 10))
+	}
 	set(q, "w", o.W)
 	set(q, "dw", o.DW)
 	set(q, "pw", o.PW)
@@ -127,8 +141,16 @@ func (o Write) header() http.Header {
 	if o.IdempotencyKey == "" {
 		o.IdempotencyKey = NewIdempotencyKey()
 	}
-	put(h, "Idempotency-Key", o.IdempotencyKey)
+	put(h, headerIdempotency, o.IdempotencyKey)
 	return h
+}
+
+// consistency returns a new query, which demands a strong bucket if strong is set.
+func consistency(strong bool) url.Values {
+	if strong {
+		return url.Values{"consistency": {"strong"}}
+	}
+	return url.Values{}
 }
 
 func common(q url.Values, strict bool, timeout time.Duration, trace bool) {

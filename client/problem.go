@@ -19,7 +19,7 @@ var (
 	// survive.
 	ErrSiblings = errors.New("several concurrent values; read them all, merge, and write with the context")
 	// ErrPrecondition is matched by the error of a request whose If-Match or
-	// If-None-Match failed.
+	// If-None-Match failed, or of an Add beyond its bounds.
 	ErrPrecondition = errors.New("precondition failed")
 )
 
@@ -106,6 +106,9 @@ func (p *Problem) Is(target error) bool {
 
 // passing tells whether the same request may succeed at another node or later.
 func (p *Problem) passing() bool {
+	if p.Type == "urn:dunlin:problem:retry-forgotten" {
+		return false
+	}
 	switch p.Status {
 	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		return true

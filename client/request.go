@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -27,7 +28,10 @@ const (
 	downFor    = time.Second // an endpoint that refused a connection is passed over this long
 )
 
-const headerNode = "Dunlin-Node" // every answer of a node has it
+const (
+	headerNode        = "Dunlin-Node" // every answer of a node has it
+	headerIdempotency = "Idempotency-Key"
+)
 
 // request is one call before it is sent: what stays the same over its tries.
 type request struct {
@@ -38,6 +42,10 @@ type request struct {
 	body   []byte
 	repeat bool // may be sent again after it may have had an effect
 	accept []int
+
+	since    string        // the parameter of a try that follows one with an unknown outcome; empty: none
+	strong   bool          // the request writes a key that is known to be strong
+	patience time.Duration // bounds each try; 0: only the context does
 }
 
 // answer is what came back, read completely.
@@ -69,7 +77,7 @@ func (c *Client) do(ctx context.Context, r *request) (*answer, error) {
 		}
 		attempt++
 		sent.Store(0)
-		a, err := c.send(traced, e, r)
+		a, err := c.try(traced, e, r, unsure)
 		unsure = unsure || sent.Load() > 1
 		if err == nil {
 			a.unsure = unsure
@@ -97,8 +105,28 @@ func (c *Client) do(ctx context.Context, r *request) (*answer, error) {
 		err = fmt.Errorf("%w (last failure: %w)", err, last)
 	}
 	var p *Problem
-	if unsure && r.method != http.MethodGet && errors.As(err, &p) {
-		p.doubt()
+	if unsure && r.method != http.MethodGet && errors.As(err, &p) && !(r.strong && p.Status == http.StatusPreconditionFailed) {
+		p.doubt() // but in a strong bucket, the 412 of a retry holds for all attempts
+	}
+	return a, err
+}
+
+// try sends r to one endpoint. If an earlier try may have taken effect, it adds since.
+func (c *Client) try(ctx context.Context, e *endpoint, r *request, unsure bool) (*answer, error) {
+	if r.patience > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, r.patience)
+		defer cancel()
+	}
+	if !unsure || r.since == "" || r.query.Has("since") {
+		return c.send(ctx, e, r)
+	}
+	retry := *r
+	retry.query = maps.Clone(r.query)
+	retry.query.Set("since", r.since)
+	a, err := c.send(ctx, e, &retry)
+	if p, ok := errors.AsType[*Problem](err); ok && p.Status == http.StatusBadRequest && p.Parameter == "since" {
+		return c.send(ctx, e, r) // the node is of a release without strong buckets
 	}
 	return a, err
 }
@@ -168,6 +196,12 @@ func (c *Client) send(ctx context.Context, e *endpoint, r *request) (*answer, er
 	}
 	if r.header != nil {
 		req.Header = r.header.Clone()
+	}
+	if r.strong {
+		// net/http resends a request that has this header when a kept connection breaks, and that copy would lack since. It does not
+		// recognise the header in lower case.
+		req.Header[strings.ToLower(headerIdempotency)] = req.Header[headerIdempotency]
+		delete(req.Header, headerIdempotency)
 	}
 	req.Header.Set("User-Agent", c.opt.UserAgent)
 	if c.opt.Token != "" {

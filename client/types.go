@@ -22,6 +22,8 @@ const (
 
 // Add adds n, which may be negative, to a counter and returns the new count. An absent key counts as 0. Concurrent callers may get
 // the same count. The client's own retries count once.
+//
+// In a strong bucket, Add is atomic, and obeys opt.Min and opt.Max.
 func (b *Bucket) Add(ctx context.Context, key string, n int64, opt Write) (int64, *Written, error) {
 	opt.ReturnBody = true
 	w, err := b.change(ctx, key, &request{method: http.MethodPost, query: url.Values{"add": {strconv.FormatInt(n, 10)}}}, opt)

@@ -16,10 +16,15 @@ const (
 // Update reads key, has merge make one value of all that it holds, and writes
 // that value in their place. merge gets no value when the key is absent.
 //
-// Where the answer shows that other clients wrote meanwhile, Update merges again.
-// merge then meets its own earlier result among the values, and must not add
-// twice what is there already: let it add to a set, not to a count. Values that
-// show only later are merged by the next Update.
+// In a strong bucket, Update is a compare-and-set: merge gets at most one value,
+// and its result is stored only if the key is unchanged. Otherwise Update begins
+// again, until ctx ends. So merge may run several times, and exactly one result
+// takes effect. Set opt.Strong to be sure of this.
+//
+// In other buckets, where the answer shows that other clients wrote meanwhile,
+// Update merges again. merge then meets its own earlier result among the values,
+// and must not add twice what is there already: let it add to a set, not to a
+// count. Values that show only later are merged by the next Update.
 //
 // The value keeps its content type unless opt has one. A Written beside an error
 // says that a value of merge is stored, but not alone.
@@ -29,7 +34,18 @@ func (b *Bucket) Update(ctx context.Context, key string, merge func([]Sibling) (
 	}
 	var last *Written
 	for round := 0; ; round++ {
-		w, err := b.mergeOnce(ctx, key, merge, opt)
+		o, err := b.readForUpdate(ctx, key, opt)
+		if err != nil {
+			return last, err
+		}
+		if o.Strong {
+			return b.compareAndSet(ctx, key, o, merge, opt)
+		}
+		value, write, err := merged(o, merge, opt)
+		if err != nil {
+			return last, err
+		}
+		w, err := b.Put(ctx, key, value, write)
 		if err != nil {
 			return last, err
 		}
@@ -43,19 +59,22 @@ func (b *Bucket) Update(ctx context.Context, key string, merge func([]Sibling) (
 	}
 }
 
-func (b *Bucket) mergeOnce(ctx context.Context, key string, merge func([]Sibling) ([]byte, error), opt Write) (*Written, error) {
-	o, err := b.Get(ctx, key, Read{Strict: opt.Strict, Timeout: opt.Timeout})
+// readForUpdate reads a key. An absent key is no error.
+func (b *Bucket) readForUpdate(ctx context.Context, key string, opt Write) (*Object, error) {
+	o, err := b.Get(ctx, key, Read{Strict: opt.Strict, Strong: opt.Strong, Timeout: opt.Timeout})
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return nil, err
 	}
+	return o, nil
+}
+
+// merged returns the value that replaces o, and the options of its write.
+func merged(o *Object, merge func([]Sibling) ([]byte, error), opt Write) ([]byte, Write, error) {
 	values := slices.DeleteFunc(o.Siblings, func(s Sibling) bool { return s.Deleted })
 	if len(values) > 0 && opt.ContentType == "" {
 		opt.ContentType = values[0].ContentType
 	}
-	value, err := merge(values)
-	if err != nil {
-		return nil, err
-	}
 	opt.Context = o.Context
-	return b.Put(ctx, key, value, opt)
+	value, err := merge(values)
+	return value, opt, err
 }
