@@ -50,17 +50,20 @@ func (c changing) run(ctx context.Context, s *streams, change func(context.Conte
 
 type kvAdd struct {
 	changing `embed:""`
-	Amount   int64 `arg:"" optional:"" default:"1" help:"What to add; 1 by default. Write a negative amount last, after --."`
+	Amount   int64  `arg:"" optional:"" default:"1" help:"What to add; 1 by default. Write a negative amount last, after --."`
+	Min      *int64 `placeholder:"NUMBER" help:"In a strong bucket: fail if the result would be below this."`
+	Max      *int64 `placeholder:"NUMBER" help:"In a strong bucket: fail if the result would be above this."`
 }
 
 // Help is shown below the flags of add.
 func (kvAdd) Help() string {
-	return `The bucket's type must be counter. An absent key counts as 0. Prints the new count.`
+	return `The bucket must be strong, or of the type counter. An absent key counts as 0. Prints the new count.`
 }
 
 // Run adds to a counter.
 func (c *kvAdd) Run(ctx context.Context, s *streams) error {
 	return c.run(ctx, s, func(ctx context.Context, b *client.Bucket, opt client.Write) (*client.Written, error) {
+		opt.Min, opt.Max = c.Min, c.Max
 		_, w, err := b.Add(ctx, c.Key, c.Amount, opt)
 		return w, err
 	})

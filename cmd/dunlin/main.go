@@ -25,6 +25,7 @@ type cli struct {
 	Dev       devCmd       `cmd:"" help:"Run a whole cluster on this machine, each node its own process."`
 	Status    statusCmd    `cmd:"" help:"Show the members of a cluster and how they are."`
 	Kv        kvCmd        `cmd:"" help:"Read and write keys."`
+	Lock      lockCmd      `cmd:"" help:"Run a command while holding a lock in a strong bucket."`
 	Import    loadCmd      `cmd:"" aliases:"load" help:"Write the records of a file (NDJSON, JSON, CSV) to a bucket, resumably."`
 	Export    exportCmd    `cmd:"" help:"Write the keys of a bucket as NDJSON or CSV."`
 	Bucket    bucketCmd    `cmd:"" help:"List buckets, show and set their properties, and drop them."`
