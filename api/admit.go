@@ -27,7 +27,8 @@ func (a *api) admit(rt *route, w *recorder, r *http.Request) *web.Problem {
 	if p != nil {
 		return p
 	}
-	defer a.admission.Leave()
+	w.admitted = true
+	defer a.leave(w)
 	if _, waited := web.Waited(r.Context()); waited && !w.sender.anonymous { // the token may have been revoked meanwhile
 		if p := a.permit(rt, w, r); p != nil {
 			return p
@@ -40,6 +41,14 @@ func (a *api) admit(rt *route, w *recorder, r *http.Request) *web.Problem {
 		return web.NewProblem(http.StatusServiceUnavailable, "not-ready", "no layout is known yet")
 	}
 	return a.do(rt, w, r)
+}
+
+// leave ends a request's turn, unless it has ended already.
+func (a *api) leave(w *recorder) {
+	if w.admitted {
+		w.admitted = false
+		a.admission.Leave()
+	}
 }
 
 // do checks the names of the request's parameters and calls the handler.
@@ -62,7 +71,7 @@ const refusalPause = time.Second
 // goes away.
 const maxAhead = 4 << 10
 
-// enter waits until the request is admitted. The caller ends the request's turn by a.admission.Leave. The timeout of the request
+// enter waits until the request is admitted. The caller ends the request's turn by a.leave. The timeout of the request
 // includes the wait. After three quarters of the timeout the request is refused, since too little time would be left for the work.
 func (a *api) enter(w http.ResponseWriter, r *http.Request) (*http.Request, *web.Problem) {
 	if a.admission.TryEnter() {

@@ -20,12 +20,14 @@ import (
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/internal/vitals"
+	"github.com/dunlindb/dunlin/internal/watch"
 	"github.com/dunlindb/dunlin/ring"
 )
 
 // Deps are what the interface is built on. All but Vitals, Log and Now are required.
 type Deps struct {
 	KV         *kv.Service
+	Watch      *watch.Service
 	Buckets    admin.Buckets
 	Access     *access.Registry // the users and their credentials
 	Cluster    admin.Cluster
@@ -122,6 +124,7 @@ type api struct {
 	log       *slog.Logger
 	metrics   *metrics
 	admission *admission.Queue
+	answering chan struct{} // holds one for each waiter whose answer is being written
 	origins   *http.CrossOriginProtection
 	admin     *admin.API
 	exporter  http.Handler // of the metrics, to Prometheus
@@ -151,7 +154,7 @@ func New(d Deps, opt Options) (*Handler, error) {
 	if err := opt.validate(); err != nil {
 		return nil, err
 	}
-	if d.KV == nil || d.Buckets == nil || d.Access == nil || d.Cluster == nil || d.Explain == nil || d.Healing == nil || d.Membership == nil ||
+	if d.KV == nil || d.Watch == nil || d.Buckets == nil || d.Access == nil || d.Cluster == nil || d.Explain == nil || d.Healing == nil || d.Membership == nil ||
 		d.Peers == nil || d.Registry == nil {
 		return nil, errors.New("api: a dependency is missing")
 	}
@@ -167,6 +170,7 @@ func New(d Deps, opt Options) (*Handler, error) {
 	a := &api{deps: d, opt: opt, log: d.Log, refusals: rate{perSecond: refusalsPerSecond}, admission: admission.New(opt.MaxInFlight), origins: http.NewCrossOriginProtection(),
 		exporter: promhttp.HandlerFor(d.Registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4})}
 	a.timeouts = web.Timeouts{Body: opt.BodyTimeout, Gone: opt.GoneGrace}
+	a.answering = make(chan struct{}, opt.MaxInFlight)
 	a.required.Store(opt.Required)
 	a.admin = a.newAdmin()
 	for _, origin := range opt.TrustedOrigins {

@@ -37,10 +37,22 @@ func (a *api) get(w http.ResponseWriter, r *http.Request, q web.Query) *web.Prob
 	if p != nil {
 		return p
 	}
+	wait, p := waitOf(q)
+	if p != nil {
+		return p
+	}
 	s, p := a.read(r.Context(), t, c)
 	if p != nil {
 		return p
 	}
+	if wait > 0 && cond.holdsBack(s, r) {
+		return a.await(w.(*recorder), r, waiting{t, c, cond, s, wait}) // only a trace wraps the recorder
+	}
+	return s.answerRead(w, r, cond)
+}
+
+// answerRead answers a GET with the result of a read.
+func (s shown) answerRead(w http.ResponseWriter, r *http.Request, cond conditions) *web.Problem {
 	w.Header()["Vary"] = byAccept
 	f := s.form(r)
 	if !s.Found() { // conditions do not matter then (RFC 9110, 13.2.1)

@@ -33,8 +33,10 @@ const (
 // recorder remembers the status of the answer, and whom it is for.
 type recorder struct {
 	http.ResponseWriter
-	code   int // 0: nothing yet
-	sender sender
+	code     int // 0: nothing yet
+	sender   sender
+	admitted bool          // the request has a slot of the admission queue
+	held     time.Duration // by the parameter wait; it is no latency
 }
 
 // Unwrap lets http.ResponseController reach the connection.
@@ -122,7 +124,7 @@ func (a *api) serve(path string, methods map[string]*route) http.Handler {
 		// If the handler panics, the request is counted as a 500, which outermost answers.
 		code := http.StatusInternalServerError
 		defer func() {
-			took := time.Since(start)
+			took := time.Since(start) - rec.held
 			observed.of(r.Method).observe(code, took)
 			if forKeys {
 				a.deps.Vitals.Observe(took, code >= http.StatusInternalServerError)

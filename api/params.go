@@ -15,7 +15,7 @@ import (
 // The parameters of each sort of request.
 var (
 	readParams = []string{"r", "pr", "sloppy", "timeout", "trace", "session", "consistency"}
-	getParams  = append(slices.Clone(readParams), "max_staleness")
+	getParams  = append(slices.Clone(readParams), "max_staleness", "wait")
 	// r is what a write reads first: for a delete without a context, a precondition, replace, an Idempotency-Key.
 	deleteParams = []string{"w", "dw", "pw", "r", "sloppy", "timeout", "trace", "session", "consistency", "since"}
 	createParams = append(slices.Clone(deleteParams), "ttl", "returnbody")

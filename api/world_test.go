@@ -161,6 +161,7 @@ func newWorld(t testing.TB, opt Options) *world {
 	var err error
 	w.handler, err = New(Deps{
 		KV: kv.New(w.kv, kv.Options{Now: w.kv.now}), Buckets: w.Buckets, Access: w.Access, Cluster: w.Cluster, Self: apitest.Self, Name: "n1", Version: "1.2.3",
+		Watch:      w.Watch,
 		Explain:    fakeExplainer{},
 		Healing:    w.Healing,
 		Measured:   func() staleness.Report { return w.Measured },

@@ -33,7 +33,7 @@ func newWorld(t testing.TB, opt api.Options) *world {
 	var err error
 	w.handler, err = api.New(api.Deps{
 		KV: new(kv.Service), Explain: new(coordinator.Coordinator), // never called
-		Buckets: w.Buckets, Access: w.Access, Cluster: w.Cluster, Healing: w.Healing, Membership: w.Membership, Peers: w.Peers,
+		Buckets: w.Buckets, Access: w.Access, Cluster: w.Cluster, Healing: w.Healing, Membership: w.Membership, Peers: w.Peers, Watch: w.Watch,
 		Measured: func() staleness.Report { return w.Measured }, Vitals: w.vitals,
 		Self: apitest.Self, Name: "n1", Version: "1.2.3", Registry: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler), Now: now,
 	}, opt)

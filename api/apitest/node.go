@@ -10,9 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/staleness"
+	"github.com/dunlindb/dunlin/internal/watch"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -26,10 +29,11 @@ const Secret = "a secret that nodes share"
 // ErrBroken is the error of a fake that a test has broken.
 var ErrBroken = errors.New("broken")
 
-// Node is what a handler needs of its node, except keys. The registries are real, and the other parts are fakes.
+// Node is what a handler needs of its node, except keys. The registries and Watch are real, and the other parts are fakes.
 type Node struct {
 	Buckets    *buckets.Registry
 	Access     *access.Registry
+	Watch      *watch.Service
 	Store      *Store
 	Peers      *Peers
 	Cluster    *Cluster
@@ -60,6 +64,13 @@ func NewNode(t testing.TB, now func() time.Time) *Node {
 	if err != nil {
 		t.Fatal(err)
 	}
+	n.Watch, err = watch.New(watch.Deps{
+		Self: Self, Epochs: n.Cluster.Epochs, Alive: func(ring.NodeID) bool { return false }, MaxWaiters: 10, Registry: prometheus.NewRegistry(), Now: now,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(n.Watch.Close)
 	return n
 }
 

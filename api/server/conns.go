@@ -23,6 +23,9 @@ const (
 // one for each 64 MiB of values, and to the connections between nodes.
 func maxConns(files uint64) int { return int(max(1, min(files/2, mostConns))) }
 
+// MaxConns returns the default of Options.MaxConns.
+func MaxConns() int { return maxConns(openFiles()) }
+
 // connLimit bounds the open connections of a server. When a client connects and there is no room, the connection that has
 // been idle for longest is closed; if none is idle, the client waits.
 type connLimit struct {

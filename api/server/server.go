@@ -36,7 +36,7 @@ func (o Options) withDefaults() Options {
 	o.HeaderTimeout = cmp.Or(o.HeaderTimeout, 10*time.Second)
 	o.IdleTimeout = cmp.Or(o.IdleTimeout, 2*time.Minute)
 	o.WriteTimeout = cmp.Or(o.WriteTimeout, time.Minute)
-	o.MaxConns = cmp.Or(o.MaxConns, maxConns(openFiles()))
+	o.MaxConns = cmp.Or(o.MaxConns, MaxConns())
 	return o
 }
 

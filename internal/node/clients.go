@@ -53,7 +53,7 @@ func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), n.gat
 func (n *Node) newHandler() (*api.Handler, error) {
 	return api.New(api.Deps{
 		KV:      kv.New(n.coordinator, kv.Options{Registers: n.strong, Now: n.deps.Now, OlderNodes: func() bool { return !n.cluster.Able(cluster.CapPackedContexts) }}),
-		Buckets: n.buckets, Access: n.access, Cluster: n.view(), Explain: n.coordinator, Healing: healing{n}, Membership: membership{n},
+		Buckets: n.buckets, Access: n.access, Cluster: n.view(), Watch: n.watch.Load(), Explain: n.coordinator, Healing: healing{n}, Membership: membership{n},
 		Measured: n.coordinator.Measured, Vitals: n.vitals,
 		Peers: n.transport, Self: n.self(), Name: n.cfg.Name, Version: Version(), Registry: n.registry, Log: n.log, Now: n.deps.Now,
 	}, n.clientOptions())
@@ -83,6 +83,7 @@ func (n *Node) serveClients(context.Context) error {
 		where = append(where, "https", n.secured.listener.Addr().String())
 	}
 	n.onStop(func() {
+		n.watch.Load().Close() // Shutdown would wait for the waiters
 		ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 		defer cancel()
 		if err := n.http.Shutdown(ctx); err != nil {

@@ -30,6 +30,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/strong"
 	"github.com/dunlindb/dunlin/internal/transport"
 	"github.com/dunlindb/dunlin/internal/vitals"
+	"github.com/dunlindb/dunlin/internal/watch"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -78,6 +79,7 @@ type Node struct {
 	handoff     *hinted.Worker
 	syncer      *antientropy.Syncer
 	healer      atomic.Pointer[antientropy.Syncer] // syncer, for the store, which may meet damage before there is one
+	watch       atomic.Pointer[watch.Service]      // the store may commit before there is one
 	reaper      *reaper.Reaper
 	gate        *lifecycle.Gate
 	life        *lifecycle.Manager
@@ -228,6 +230,7 @@ func (n *Node) storeOptions() storage.Options {
 				s.Heal(replica.Key(k))
 			}
 		},
+		Changed: n.changed,
 		Alone: func(k replica.Key) bool {
 			s := n.healer.Load()
 			return s != nil && s.Alone(k)
@@ -383,6 +386,9 @@ func (n *Node) joinProtocols() (err error) {
 		Registry: n.registry, Now: n.deps.Now,
 	}, n.reaping())
 	if err != nil {
+		return err
+	}
+	if err := n.joinWatch(); err != nil {
 		return err
 	}
 	if n.handler, err = n.newHandler(); err != nil {

@@ -104,7 +104,7 @@ var owners = map[string][]string{
 	"github.com/wcharczuk/go-chart":       {"internal/proof/loadgen", "internal/proof/bench"},
 	"github.com/minio":                    {"internal/backup"},
 	"go.yaml.in/yaml":                     {"internal/config"},
-	"github.com/prometheus/client_golang": {"api", "api/admin", "coordinator", "hinted", "antientropy", "internal/reaper", "internal/strong", "internal/watch", "internal/storage", "internal/node"},
+	"github.com/prometheus/client_golang": {"api", "api/admin", "api/apitest", "coordinator", "hinted", "antientropy", "internal/reaper", "internal/strong", "internal/watch", "internal/storage", "internal/node"},
 }
 
 // pure packages know no network, no disk and no randomness of their own.

@@ -1,6 +1,7 @@
 """Uses the cluster at the given URL as an ordinary Python program does. TestProxies runs it."""
 import json
 import sys
+import threading
 from urllib.parse import urljoin
 
 import requests
@@ -31,6 +32,13 @@ while url:
     keys += page.json()["keys"]
     url = page.links.get("next") and urljoin(page.url, page.links["next"]["url"])
 assert len(keys) == 5, keys
+
+# A read waits for a change.
+url = f"{base}/kv/waited/k"
+want(404, http.get(f"{url}?wait=100ms"))
+threading.Timer(0.2, lambda: client().put(url, data="v")).start()
+etag = want(200, http.get(f"{url}?wait=30s")).headers["ETag"]
+want(304, http.get(f"{url}?wait=100ms", headers={"If-None-Match": etag}))
 
 # 100 writes of a session that do not know of each other leave 100 cookies.
 session = client()
