@@ -22,6 +22,8 @@ type kvCmd struct {
 	Rm  kvRm  `cmd:"" help:"Delete a key."`
 	Ls  kvLs  `cmd:"" help:"List the keys of a bucket, or the buckets."`
 
+	Watch kvWatch `cmd:"" help:"Print the value of a key whenever it changes."`
+
 	Add       kvAdd       `cmd:"" help:"Add to a counter."`
 	ChangeSet kvChangeSet `cmd:"" help:"Add and remove elements of a set."`
 	Patch     kvPatch     `cmd:"" help:"Change fields of a JSON document."`
