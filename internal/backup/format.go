@@ -143,7 +143,8 @@ func checksum(lines []byte) string {
 }
 
 func newPacker() (*zstd.Encoder, error) {
-	return zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest))
+	return zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest),
+		zstd.WithAllLitEntropyCompression(true)) // base64 and hex have no repetitions, and still shrink
 }
 
 // pack appends the trailer to the lines, and returns them as a part.
