@@ -20,6 +20,11 @@ type backupCmd struct {
 	Verify backupVerify `cmd:"" help:"Check all checksums of a backup, and show what it holds. Needs no cluster."`
 }
 
+// Help is shown above the commands of backup.
+func (backupCmd) Help() string {
+	return "dunlin backup FILE makes a backup. dunlin backup save --help lists its flags."
+}
+
 // placeFlags say where a backup is.
 type placeFlags struct {
 	Place      string `arg:"" help:"A file, s3://BUCKET/PATH, or - for a pipe."`

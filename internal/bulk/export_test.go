@@ -87,6 +87,24 @@ func TestImportReadsBackWhatExportWrites(t *testing.T) {
 	}
 }
 
+func TestCountersSetsAndDocumentsAreCopied(t *testing.T) {
+	c := testnode.Start(t)
+	for kind, value := range map[string]string{"counter": "-5", "set": `["=a","b"]`, "document": `{"a":{"b":[1,null]}}`} {
+		for _, name := range []string{kind, kind + "-true", kind + "-false"} {
+			setProperties(t, c.Bucket(name), client.Properties{"type": kind})
+		}
+		importText(t, c, kind, `{"key":"k","value":`+value+"}")
+		for _, asCSV := range []bool{true, false} {
+			to, text := fmt.Sprint(kind, "-", asCSV), export(t, c.Bucket(kind), ExportOptions{CSV: asCSV})
+			importText(t, c, to, text)
+			if again := importText(t, c, to, text); again.Unchanged != 1 {
+				t.Errorf("%s, again: %+v", to, again)
+			}
+			wantTexts(t, c.Bucket(to), map[string]string{"k": value})
+		}
+	}
+}
+
 func TestImportLeavesOutWhatHasExpired(t *testing.T) {
 	c := testnode.Start(t)
 	p := importText(t, c, "b", "key,value,expires\nold,v,2020-01-01T00:00:00Z\nnew,v,\n")
