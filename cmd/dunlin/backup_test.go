@@ -3,11 +3,15 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/access"
@@ -47,6 +51,22 @@ func TestBackupAndRestoreFollowTheirAdvice(t *testing.T) {
 	if entries, _ := os.ReadDir(filepath.Dir(path)); len(entries) != 1 {
 		t.Errorf("a refused backup leaves %v", entries)
 	}
+}
+
+func TestBackupToS3(t *testing.T) {
+	store := httptest.NewServer(gofakes3.New(s3mem.New(), gofakes3.WithAutoBucket(true)).Server())
+	defer store.Close()
+	for name, value := range map[string]string{
+		"DUNLIN_URL": testnode.Start(t).Endpoints()[0], "DUNLIN_S3_ENDPOINT": store.URL,
+		"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_REGION": "",
+	} {
+		t.Setenv(name, value)
+	}
+	command(t, "", "kv put people a 1", 0, "")
+	command(t, "", "backup s3://backups/2026-12-20", 0, "every checksum holds")
+	command(t, "", "backup verify s3://backups/2026-12-20", 0, "1 key, 1 bucket")
+	command(t, "", "restore s3://backups/2026-12-20 --into copy", 0, "1 key restored")
+	command(t, "", "restore s3://backups/other", 1, "there is no backup")
 }
 
 func TestRestoredUsersKeepTheirTokens(t *testing.T) {

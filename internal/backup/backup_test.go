@@ -20,6 +20,7 @@ import (
 
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/bulk"
+	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/proof/testnode"
 )
 
@@ -232,6 +233,27 @@ func TestRestoreTreatsExistingKeysAsAsked(t *testing.T) {
 	wantError(t, err, "choose one with --bucket")
 	if res, _, err := restore(t, c, saved, RestoreOptions{Buckets: []string{"people"}, Prefix: "user/3", Into: "copy"}); err != nil || res.Keys != 10 {
 		t.Errorf("%+v, %v", res, err)
+	}
+}
+
+func TestAStrongBucketIsRestoredAsOne(t *testing.T) {
+	fsync := func(c *config.Config) { c.Durability = config.DurabilityFsync }
+	from, to := testnode.Start(t, fsync), testnode.Start(t, fsync)
+	locks := from.Bucket("locks")
+	if err := setProperties(t.Context(), from, locks, client.Properties{"consistency": "strong", "ttl": "1h"}); err != nil {
+		t.Fatal(err)
+	}
+	put(t, locks, "small", "v", client.Write{})
+	put(t, locks, "large", strings.Repeat("\xff", 1<<20), client.Write{NoTTL: true}) // too large for a batch
+	saved := save(t, from)
+	for _, existing := range []Existing{Refuse, Replace, Keep} {
+		res, notes, err := restore(t, to, saved, RestoreOptions{Existing: existing})
+		if err != nil || res.Keys+res.Kept != 2 || len(notes) != 1 || !strings.Contains(notes[0], "new versions and fences") {
+			t.Errorf("%s: %+v, %q, %v", existing, res, notes, err)
+		}
+		if !slices.Equal(contents(t, from), contents(t, to)) {
+			t.Errorf("%s: %.200q", existing, contents(t, to))
+		}
 	}
 }
 

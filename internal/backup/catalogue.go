@@ -131,7 +131,7 @@ func setProperties(ctx context.Context, c *client.Client, b *client.Bucket, p cl
 	defer cancel()
 	for changing := false; ; {
 		everywhere, err := b.SetProperties(ctx, p)
-		if err == nil && p["n"] != nil { // the next bucket's n must wait for this change
+		if err == nil && (p["n"] != nil || p["consistency"] != nil) { // changes of the layout are made one at a time
 			t, unknown := c.Transfers(ctx)
 			changing = unknown == nil && t.Changing
 		}

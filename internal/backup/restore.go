@@ -58,6 +58,7 @@ type restorer struct {
 	RestoreOptions
 	client *client.Client
 	into   map[string]string // the name in the cluster of each bucket that is restored
+	strong map[string]bool   // by the name in the cluster
 	writer *bulk.Writer
 	pace   pacer
 	done   Totals // given to the writer
@@ -70,7 +71,7 @@ type restorer struct {
 // Restore checks the whole backup, and then writes its properties, keys and users to the cluster. With Keep, it continues
 // an earlier restore.
 func Restore(ctx context.Context, c *client.Client, src Source, opt RestoreOptions) (Restored, error) {
-	r := &restorer{RestoreOptions: opt, client: c}
+	r := &restorer{RestoreOptions: opt, client: c, strong: map[string]bool{}}
 	var total int64
 	info, err := scan(ctx, src, opt.SkipDamaged, func(p part) error {
 		return r.records(p, func(bulk.Record) error {
@@ -87,7 +88,7 @@ func Restore(ctx context.Context, c *client.Client, src Source, opt RestoreOptio
 	}
 	r.Begin(total)
 	// The writes get no fixed IDs: a node would take a second restore of a key for a repetition of the first, and ignore it.
-	options := bulk.WriterOptions{Existing: bulk.Keep, Empty: opt.Existing == Refuse, NoTTL: true, W: "quorum"}
+	options := bulk.WriterOptions{Existing: bulk.Keep, Empty: opt.Existing == Refuse, NoTTL: true, W: "quorum", Strong: r.strong}
 	if opt.Existing == Replace {
 		options.Existing = bulk.Replace
 	}
@@ -185,6 +186,10 @@ func (r *restorer) prepare(ctx context.Context, cat Catalogue) error {
 		} else if err := r.restoreProperties(ctx, name, lacking); err != nil {
 			return err
 		}
+		if have["consistency"] == "strong" || !inUse[name] && b.Properties["consistency"] == "strong" {
+			r.strong[name] = true
+			r.Note(fmt.Sprintf("bucket %s is strong: restored keys get new versions and fences", name))
+		}
 	}
 	return nil
 }
@@ -249,7 +254,11 @@ func (r *restorer) count(record bulk.Record, res bulk.Result) {
 
 // readBack checks that a key holds each value of the record that has not expired.
 func (r *restorer) readBack(ctx context.Context, record bulk.Record) error {
-	o, err := r.client.Bucket(record.Bucket).Get(ctx, record.Key, client.Read{R: "quorum"})
+	opt := client.Read{R: "quorum"}
+	if r.strong[record.Bucket] {
+		opt.R = ""
+	}
+	o, err := r.client.Bucket(record.Bucket).Get(ctx, record.Key, opt)
 	if errors.Is(err, client.ErrNotFound) {
 		o, err = &client.Object{}, nil
 	}

@@ -173,6 +173,9 @@ func (w *Writer) single(ctx context.Context, op client.Op) (r client.Result, err
 	bucket := w.client.Bucket(op.Bucket)
 	opt := w.writeOptions()
 	opt.Context, opt.IdempotencyKey = op.Context, op.IdempotencyKey
+	if w.opt.Strong[op.Bucket] { // a batch ignores them there, but a single request is refused
+		opt.W, opt.DW = "", ""
+	}
 	var written *client.Written
 	switch op.Op {
 	case "get":

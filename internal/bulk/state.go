@@ -73,7 +73,7 @@ func newState(c ImportOptions) *state {
 }
 
 // readState reads the state of an earlier run. If that run wrote to another cluster or bucket, readState returns a new
-// state if the run has ended, and an error if it has not.
+// state, unless that would discard the progress of an unfinished run.
 func readState(c ImportOptions) (*state, error) {
 	fresh, cluster := newState(c), c.Cluster
 	if c.State == "" || c.Restart {
@@ -92,7 +92,7 @@ func readState(c ImportOptions) (*state, error) {
 		return nil, fmt.Errorf("--state: %s is no progress of a load; remove it or use --restart", c.State)
 	}
 	if st.Bucket != c.Bucket || st.Cluster != cluster {
-		if st.complete() || st.Cluster == "" {
+		if st.complete() || st.Cluster == "" || st.Through == 0 && len(st.Done) == 0 {
 			return fresh, nil
 		}
 		of := "another cluster"

@@ -90,6 +90,8 @@ type WriterOptions struct {
 	Empty bool
 	// NoTTL makes values without Expires last for ever. Otherwise they get the ttl of their bucket.
 	NoTTL bool
+	// Strong names the strong buckets, for which W and DW are left out.
+	Strong map[string]bool
 
 	W, DW       string        // as in client.Write
 	Timeout     time.Duration // a node's time limit for one operation; 0: its default

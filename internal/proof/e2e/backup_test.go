@@ -23,7 +23,7 @@ import (
 // backedUp are the buckets of the test of backups, with their properties.
 var backedUp = map[string]client.Properties{
 	"plain": {}, "cache": {"conflict": "lww", "ttl": "24h"}, "pairs": {"n": 2, "session": true},
-	"counters": {"type": "counter"}, "sets": {"type": "set"}, "documents": {"type": "document"},
+	"counters": {"type": "counter"}, "sets": {"type": "set"}, "documents": {"type": "document"}, "locks": {"consistency": "strong"},
 }
 
 // withClient starts the nodes of a new cluster, and returns a client of all of them.
@@ -48,8 +48,8 @@ func fillForBackup(t *testing.T, f *flock, c *client.Client) {
 		if _, err := c.Bucket(name).SetProperties(t.Context(), p); err != nil {
 			t.Fatal(err)
 		}
+		f.settledAt(len(f.nodes), f.nodes...)
 	}
-	f.settledAt(len(f.nodes), f.nodes...)
 	w := bulk.NewWriter(t.Context(), c, bulk.WriterOptions{NoTTL: true, W: "all"})
 	for i := range 9000 {
 		r := bulk.Record{Bucket: []string{"plain", "plain", "cache"}[i%3], Key: fmt.Sprintf("\xfe%d", i)}
@@ -71,6 +71,7 @@ func fillForBackup(t *testing.T, f *flock, c *client.Client) {
 		t.Fatal(err)
 	}
 	for _, p := range f.nodes {
+		want(t, 204, "PUT", p.url("/kv/locks/"+p.name+"?ttl=1h"), "held")
 		want(t, 200, "POST", p.url("/kv/counters/k?add=-7"), "")
 		want(t, 204, "POST", p.url("/kv/sets/k"), fmt.Sprintf(`{"add":["<%s>"]}`, p.name))
 		want(t, 204, "PATCH", p.url("/kv/documents/k?ttl=1h"), fmt.Sprintf(`{"a":{%q:[1.50,null]}}`, p.name))
@@ -152,7 +153,7 @@ func TestBackupOfThreeNodesIsRestoredIntoFive(t *testing.T) {
 	f.ready(f.nodes...)
 
 	_, to := withClient(t, 5)
-	if code, stdout, stderr := run(t, nil, "restore", path, "--url", to.Endpoints()[0]); code != 0 || strings.Contains(stderr, "note") {
+	if code, stdout, stderr := run(t, nil, "restore", path, "--url", to.Endpoints()[0]); code != 0 || strings.Count(stderr, "note") != 1 {
 		t.Fatalf("exit code %d: %s%s", code, stdout, stderr)
 	}
 	for name := range backedUp {
@@ -180,7 +181,7 @@ func TestADroppedBucketStaysEmpty(t *testing.T) {
 	drop("pairs")
 	f.settledAt(3, f.nodes...)
 	f.signal(f.nodes[2], syscall.SIGKILL)
-	drop("plain", "cache", "counters", "sets", "documents")
+	drop("plain", "cache", "counters", "sets", "documents", "locks")
 	f.start(f.nodes[2])
 	f.ready(f.nodes...)
 	if code, stdout, stderr := run(t, nil, "repair", "--url", c.Endpoints()[2]); code != 0 {
@@ -188,7 +189,7 @@ func TestADroppedBucketStaysEmpty(t *testing.T) {
 	}
 	for name := range backedUp {
 		wanted := strings.ReplaceAll(holdings(t, c.Bucket("unused"))[0], "unused", name)
-		if lines := holdings(t, c.Bucket(name)); !slices.Equal(lines, []string{wanted}) {
+		if lines := holdings(t, c.Bucket(name)); len(lines) != 1 || lines[0] != wanted && name != "locks" { // it stays strong
 			t.Errorf("%s: %.500q", name, lines[:min(len(lines), 3)])
 		}
 	}

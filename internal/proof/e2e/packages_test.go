@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/url"
 	"os"
 	"os/exec"
@@ -72,10 +73,19 @@ func TestLoadPackageIndexWhileANodeIsKilled(t *testing.T) {
 	for _, p := range f.nodes {
 		urls = append(urls, p.url(""))
 	}
-	load := exec.CommandContext(t.Context(), binary, "load", file, "--bucket", "debian", "--w", "2",
+	load := exec.CommandContext(t.Context(), binary, "load", "-", "--bucket", "debian", "--w", "2",
 		"--url", strings.Join(urls, ","), "--acked", acked, "--json")
 	var stdout, stderr output
 	load.Env, load.Stdout, load.Stderr = []string{"PATH=/"}, &stdout, &stderr
+	// The last third of the file is held back, so that the load cannot end before the killed node has returned.
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rest, more := io.Pipe()
+	defer more.Close()
+	held := len(text) * 2 / 3
+	load.Stdin = io.MultiReader(bytes.NewReader(text[:held]), rest)
 	start := time.Now()
 	if err := load.Start(); err != nil {
 		t.Fatal(err)
@@ -83,7 +93,7 @@ func TestLoadPackageIndexWhileANodeIsKilled(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- load.Wait() }()
 
-	// Kill when a third is acknowledged; the load must still be running when the node is back.
+	// Kill when a third is acknowledged.
 	victim := f.nodes[1]
 	until(t, 2*time.Minute, "a third of the records are acknowledged", func() error {
 		b, err := os.ReadFile(acked)
@@ -97,11 +107,10 @@ func TestLoadPackageIndexWhileANodeIsKilled(t *testing.T) {
 	f.start(victim)
 	f.ready(victim)
 	back := time.Since(start)
-	select {
-	case err := <-ended:
-		t.Fatalf("the load ended (%v) before the killed node was back; nothing was shown\n%s", err, stderr.String())
-	default:
-	}
+	go func() {
+		_, err := more.Write(text[held:])
+		_ = more.CloseWithError(err) // nil: the end of the input
+	}()
 	select {
 	case err := <-ended:
 		if err != nil {
