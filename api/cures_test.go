@@ -99,7 +99,7 @@ func TestTheAdviceOfARefusalWorks(t *testing.T) {
 		"dw":               {refused: put("?dw=3"), advice: "from 0 to 2", followed: put("?dw=2")},
 		"dw without fsync": {opt: Options{Durability: OS}, refused: put("?dw=3"), advice: "leave dw out", followed: put("")},
 		"timeout":          {refused: put("?timeout=2m"), advice: "to 1m0s", followed: put("?timeout=1m0s")},
-		"ttl":              {refused: put("?ttl=1d"), advice: "24h", followed: put("?ttl=24h")},
+		"ttl":              {refused: put("?ttl=1d"), advice: "the unit ms, s, m or h", followed: put("?ttl=24h")},
 		"no parameters":    {refused: exchange{method: "GET", target: "/buckets?r=1"}, advice: "takes none", followed: exchange{method: "GET", target: "/buckets"}},
 		"n below w":        {before: once(bucket(`{"w":3}`)), refused: bucket(`{"n":2}`), advice: "set w in the same request", followed: bucket(`{"n":2,"w":2}`)},
 		"no JSON":          {refused: bucket(`{}`, "Content-Type", "text/xml"), advice: "send JSON", followed: bucket(`{}`, "Content-Type", "application/json")},

@@ -86,7 +86,7 @@ func (c Context) token(s Scope, version byte) string {
 	out, text := make([]byte, 5, 256), make([]byte, 0, 384) // enough for most
 	out[0] = version
 	out = append(out, e.Bytes()...)
-	binary.BigEndian.PutUint32(out[1:5], crc32.Checksum(out[5:], castagnoli))
+	binary.BigEndian.PutUint32(out[1:5], crc32.Checksum(e.Bytes(), castagnoli)) // not of out, which would escape to the heap
 	return string(base64.RawURLEncoding.AppendEncode(text, out))
 }
 
