@@ -51,24 +51,32 @@ export function bars(rows, top = Math.max(...rows.map((r) => r.value))) {
 
 /** The steps that begin a wait for a node, and the words for them. */
 const BEGINS = new Map([
-  ['mint', 'applied'], ['send', 'sent'], ['hint', 'sent as a hint'], ['ask', 'asked'], ['forward', 'forwarded'],
-  ['prepare', 'prepare sent'], ['accept', 'accept sent'],
+  ['mint', 'applied'], ['send', 'sent'], ['hint', 'sent as a hint'], ['ask', 'asked'],
+  ['read', 'read sent'], ['prepare', 'prepare sent'], ['accept', 'accept sent'],
 ]);
 
 /**
- * Pairs each step that begins a wait with the node's next answer.
+ * Pairs each step that begins a wait with the node's answer. In a strong bucket, an answer names the phase that it belongs to.
  * @param {Step[]} steps
  */
 export function spans(steps) {
   /** @type {{begin: Step, end?: Step}[]} */
   const out = [];
   for (const step of steps) {
-    const open = out.find((s) => s.begin.node === step.node && !s.end && s.begin.kind !== 'forward');
+    const open = out.find(({ begin, end }) => begin.node === step.node && !end
+      && (step.kind === 'answer' || step.detail?.startsWith(`${begin.kind}:`)));
     if (BEGINS.has(step.kind)) out.push({ begin: step });
-    else if (step.kind === 'answer' && open) open.end = step;
+    else if (open) open.end = step;
     else if (step.kind === 'answer') out.push({ begin: step, end: step }); // the coordinator has read its own copy
   }
-  return out.filter((s) => s.begin.kind !== 'forward');
+  return out;
+}
+
+/** @param {Step} end */
+function outcome({ kind, detail = 'answered' }) {
+  if (kind === 'vote') return 'voted';
+  if (kind === 'refusal') return `refused (${detail})`;
+  return detail === 'fsynced' ? 'on disk and acknowledged' : detail;
 }
 
 /**
@@ -77,13 +85,12 @@ export function spans(steps) {
  */
 export function timeline(steps) {
   const total = Math.max(1, ...steps.map((s) => s.us));
-  const words = (/** @type {Step} */ end) => (end.detail === 'fsynced' ? 'on disk and acknowledged' : end.detail ?? 'answered');
   const lanes = spans(steps).map(({ begin, end }) => [
     nodeName(begin.node),
     h('div', { class: 'lane', 'data-ms': end && end.us / 1000 },
       h('span', { class: `span ${colour(begin.node)}${end ? '' : ' open'}`, '--from': begin.us / total, '--size': ((end?.us ?? total) - begin.us) / total }),
       h('span', { class: 'words' }, begin !== end && `${BEGINS.get(begin.kind)} at ${duration(begin.us / 1000)} → `,
-        end ? `${words(end)} at ${duration(end.us / 1000)}` : 'still under way'))]);
+        end ? `${outcome(end)} at ${duration(end.us / 1000)}` : 'not waited for'))]);
   return h('div', { class: 'timeline' }, lanes,
     h('span', {}), h('b', { class: 'answered', 'data-ms': total / 1000 }, `client answered at ${duration(total / 1000)}`));
 }

@@ -7,7 +7,7 @@
 export const number = (n, digits = 0) => n.toLocaleString('en-US', { minimumFractionDigits: digits, maximumFractionDigits: digits });
 
 /** @param {number} ms */
-export const duration = (ms) => (ms >= 1000 ? `${number(ms / 1000, 1)} s` : `${number(ms, ms < 10 ? 1 : 0)} ms`);
+export const duration = (ms) => (ms >= 1000 ? `${number(ms / 1000, 1)}\u00a0s` : `${number(ms, ms < 10 ? 1 : 0)}\u00a0ms`);
 
 /** @param {number} share  from 0 to 1 */
 export const percent = (share) => `${number(100 * share, share > 0 && share < 0.1 ? 1 : 0)} %`;

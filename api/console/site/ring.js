@@ -68,7 +68,7 @@ function memberArc(slice, labelled, faded) {
   const { member: m } = slice;
   const share = percent(m.partitions / (cluster.ring?.owners.length ?? 1));
   const detail = silent(m) ? '✕ silent' : m.state === 'member' ? cluster.ring && share : m.state;
-  const [x, y] = point(m.zone ? 176 : 168, middle(slice));
+  const [x, y] = point(m.zone ? 180 : 172, middle(slice));
   return svg('g', { class: `${colour(m.name)} ${silent(m) ? 'silent' : m.state}${faded ? ' faded' : ''}` },
     svg('title', {}, `${m.name}: a replica of ${count(m.partitions, 'partition')}`),
     svg('path', { d: arc(ARCS, slice.from, slice.to), class: 'arc' }),
@@ -113,7 +113,7 @@ export function drawRing(key) {
     ? key.replicas.flatMap((r) => sliceOf(r.node).map((s) => chord(spot, s, r.role)))
     : all.flatMap((to) => (to.member.transfers?.from ?? []).flatMap(sliceOf).map((s) => chord(point(ARCS - 12, middle(s)), to, 'moving')));
   const label = key ? `The key is in partition ${key.partition}` : `The ring with ${count(all.length, 'member')}`;
-  return svg('svg', { class: 'ring', viewBox: '-215 -200 430 400', role: 'img', 'aria-label': label },
+  return svg('svg', { class: 'ring', viewBox: '-200 -190 400 385', role: 'img', 'aria-label': label },
     ring && band(ring), zoneArcs(all), chords,
     all.map((s) => memberArc(s, notable(s), Boolean(key) && !holds(s))),
     spot && svg('circle', { cx: spot[0], cy: spot[1], r: 8, class: 'spot' }),

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
+	"github.com/dunlindb/dunlin/internal/fleet"
 )
 
 // viaPrefix begins the path of a request for one node: /lab/via/n2/kv/demo/key. A page cannot call the nodes itself, because
@@ -19,22 +20,34 @@ const viaPrefix = "/lab/via/"
 // nodeTransport passes values on as they are.
 var nodeTransport = &http.Transport{MaxIdleConnsPerHost: 16, DisableCompression: true}
 
-// forward passes a request on to the node that its path names, or else to the first node that runs. Server-Timing says how long
-// the node took.
-func (l *Lab) forward(w http.ResponseWriter, r *http.Request) *web.Problem {
-	nodes, path := l.state().Nodes, r.URL.EscapedPath()
-	i := slices.IndexFunc(nodes, func(n nodeJSON) bool { return n.State == running })
+// target returns the node that a path names, and the rest of the path. Other paths go to the node that has run longest, because
+// a node that has just started may not listen yet.
+func (l *Lab) target(path string) (node fleet.Node, rest string, p *web.Problem) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if rest, named := strings.CutPrefix(path, viaPrefix); named {
 		name, rest, _ := strings.Cut(rest, "/")
-		if i, path = slices.IndexFunc(nodes, func(n nodeJSON) bool { return n.Name == name }), "/"+rest; i < 0 {
-			return web.NewProblem(http.StatusNotFound, "not-found", fmt.Sprintf("no node is named %.40q", name))
+		m, err := l.member(name)
+		if err != nil {
+			return node, "", web.NewProblem(http.StatusNotFound, "not-found", err.Error())
 		}
+		return m.Node, "/" + rest, nil
 	}
-	if i < 0 {
-		return web.NewProblem(http.StatusBadGateway, "member", "no node runs; POST /lab/reset starts all")
+	awake := l.awake()
+	if len(awake) == 0 {
+		return node, "", web.NewProblem(http.StatusBadGateway, "member", "no node runs; POST /lab/reset starts all")
 	}
-	target, err := url.Parse(nodes[i].URL + path)
-	if err != nil || strings.HasPrefix(path, "/lab/") { // the node would send it back
+	return slices.MinFunc(awake, func(a, b *member) int { return a.started.Compare(b.started) }).Node, path, nil
+}
+
+// forward passes a request on to a node. Server-Timing says how long the node took.
+func (l *Lab) forward(w http.ResponseWriter, r *http.Request) *web.Problem {
+	node, path, p := l.target(r.URL.EscapedPath())
+	if p != nil {
+		return p
+	}
+	target, err := url.Parse(node.URL(path))
+	if err != nil || strings.HasPrefix(target.Path, "/lab/") { // the node would send it back
 		return web.NewProblem(http.StatusNotFound, "not-found", "no such path")
 	}
 	target.RawQuery = r.URL.RawQuery
@@ -48,7 +61,7 @@ func (l *Lab) forward(w http.ResponseWriter, r *http.Request) *web.Problem {
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			web.NewProblem(http.StatusBadGateway, "member", nodes[i].Name+" does not answer: "+err.Error()).Write(w)
+			web.NewProblem(http.StatusBadGateway, "member", node.Name+" does not answer: "+err.Error()).Write(w)
 		},
 	}).ServeHTTP(w, r)
 	return nil

@@ -37,6 +37,7 @@ const (
 // member is a node, with its latest process.
 type member struct {
 	fleet.Node
+	started     time.Time
 	frozen      bool
 	control     net.Conn
 	unconfirmed int // tables that were sent over control
@@ -93,7 +94,7 @@ func (l *Lab) Launch(n *fleet.Node) error {
 	if m.control != nil {
 		_ = m.control.Close()
 	}
-	m.Process, m.frozen, m.control, m.unconfirmed = n.Process, false, ours, 0
+	m.Process, m.started, m.frozen, m.control, m.unconfirmed = n.Process, time.Now(), false, ours, 0
 	l.send(m)
 	return nil
 }
@@ -150,9 +151,14 @@ func (l *Lab) send(m *member) {
 	}
 }
 
+// awake returns the nodes that run and are not frozen. mu is held.
+func (l *Lab) awake() []*member {
+	return slices.DeleteFunc(slices.Clone(l.members), func(m *member) bool { return m.state() != running })
+}
+
 // spread sends all running nodes their tables, and waits until they use them. mu is held.
 func (l *Lab) spread() {
-	awake := slices.DeleteFunc(slices.Clone(l.members), func(m *member) bool { return m.state() != running })
+	awake := l.awake()
 	for _, m := range awake {
 		l.send(m)
 	}

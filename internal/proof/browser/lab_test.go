@@ -69,6 +69,7 @@ func TestEachStepOfTheLaboratory(t *testing.T) {
 	step("quorums", func(b *tab) {
 		b.await("#arithmetic .warn", "1 + 1 ≤ 3")
 		b.runStep("quorums")
+		b.await("#predicted", " %")
 		b.fill("#slider-W", "2")
 		b.fill("#slider-R", "2")
 		b.await("#arithmetic .good", "2 + 2 > 3")
@@ -83,7 +84,7 @@ func TestEachStepOfTheLaboratory(t *testing.T) {
 	})
 	step("crash", func(b *tab) {
 		b.runStep("crash")
-		if b.text("#failed") == "0" || b.text(".strip.c0 .failed") == "" && b.text("#failed") != "1" || b.text(".strip.c1 span") == "" {
+		if len(b.numbers(".strip.c0 .failed", "data-ms")) == 0 || len(b.numbers(".strip.c1 span:not(.failed)", "data-ms")) == 0 {
 			b.t.Errorf("the clients of n1 have noticed nothing, or the others wrote nothing: %s", b.text("#result"))
 		}
 	})

@@ -6,6 +6,9 @@ import { bytes, count, duration, number, percent, quote } from '../format.js';
 import { drawRing } from '../ring.js';
 import { dunlin } from '../verdict.js';
 
+/** @type {(a: {name: string}, b: {name: string}) => number} */
+const byName = (a, b) => a.name.localeCompare(b.name);
+
 function progress() {
   const moving = owners().flatMap(({ name, transfers }) => (transfers?.changing ? { name, ...transfers } : []));
   if (!moving.length) return notice('good', 'No change is under way.');
@@ -28,7 +31,7 @@ function describe(plan, action, node) {
     notice('plain', `${percent(plan.moved / plan.slots)} of all replicas would be copied: about ${bytes(plan.bytes)}.`),
     plan.costs.map((/** @type {string} */ cost) => notice('warn', cost)),
     plan.partitions_at_risk.length > 0 && notice('bad', `${count(plan.partitions_at_risk.length, 'partition')} could lose acknowledged writes.`),
-    table(['Node', 'Partitions now#', 'Afterwards#', 'Gains#', 'Loses#'], plan.nodes.map((/** @type {any} */ n) =>
+    table(['Node', 'Partitions now#', 'Afterwards#', 'Gains#', 'Loses#'], plan.nodes.sort(byName).map((/** @type {any} */ n) =>
       [n.name, ...[n.partitions_before, n.partitions_after, n.gains, n.loses].map((x) => number(x))])),
     h('p', { class: 'note' }, 'The console changes no members. To make this change, run:'), command(run)];
 }

@@ -76,7 +76,7 @@ function editor(values, quorum, write) {
     form(() => write('PUT', text.value, values.every(editable) ? values[0] : undefined),
       quorum && field('W', quorum),
       h('button', { id: 'write', class: 'primary' }, several ? 'Write the merge' : 'Write'),
-      values.length > 0 && h('button', { type: 'button', click: () => write('DELETE') }, 'Delete'))];
+      values.length > 0 && h('button', { type: 'button', click: () => confirm('Delete this key?') && write('DELETE') }, 'Delete'))];
 }
 
 /**

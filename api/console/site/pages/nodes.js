@@ -78,7 +78,7 @@ function charts(histories) {
 /** @type {import('../app.js').Page} */
 export async function nodesPage(main, _query, signal) {
   const charted = new Set(owners().slice(0, CHARTED).map((m) => m.name));
-  const [ring, members, legend, history] = [h('div'), h('div', { class: 'members' }), h('span', { class: 'legend' }), h('div', { class: 'charts' })];
+  const [ring, members, legend, history] = [h('div', { class: 'centre' }), h('div', { class: 'members' }), h('span', { class: 'legend' }), h('div', { class: 'charts' })];
   /** @type {Map<string, {node: string, samples: Sample[]}>} The last hour of a node stays while the node is silent. */
   const known = new Map();
   const load = async () => {
@@ -90,12 +90,12 @@ export async function nodesPage(main, _query, signal) {
     refresh(legend, shown.map((x) => nodeName(x.node)));
     refresh(history, charts(shown));
   };
-  put(main,
-    h('div', { class: 'split' },
-      card('Ring', 'An arc is a member, with the share of all keys that it holds. The inner band is the hash space.', ring),
+  put(main, h('div', { class: 'split' },
+    card('Ring', 'An arc is a member, with the share of all keys that it holds. The inner band is the hash space.', ring, cluster.whole && command(curl('cluster/ring'))),
+    h('div', { class: 'stack' },
       card('Members', cluster.whole ? 'Requests for keys in the last ten seconds.' : 'Your token may not read the members’ reports.',
-        members, command(curl(cluster.whole ? 'cluster/overview' : 'cluster/members')))),
-    cluster.whole && card('The last hour', legend, history, command(curl(withQuery('cluster/history', { node: cluster.node })))));
+        members, command(curl(cluster.whole ? 'cluster/overview' : 'cluster/members'))),
+      cluster.whole && card('The last hour', legend, history, command(curl(withQuery('cluster/history', { node: cluster.node })))))));
   follow(() => {
     refresh(ring, drawRing());
     refresh(members, memberTable(charted, load));

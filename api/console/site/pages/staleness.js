@@ -25,7 +25,7 @@ export async function stalenessPage(main, query, signal) {
   const cost = (/** @type {Latency | undefined} */ l) => (l ? ` · ${duration(l.p50)}` : '');
   const wait = select({ id: 'wait' }, [...new Set(['0', '1', '10', '100', '1000', t])], t);
   return put(main, card('How often a read misses the latest write',
-    `A prediction from the timing of ${count(report.writes, 'recent write')}. Beside each R and W is its median latency.`,
+    `A prediction from the timing of ${count(report.writes, 'recent write')}; it needs 100. Beside each R and W is its median latency.`,
     form(() => { location.hash = withQuery('#/staleness', { t: wait.value }); }, field('Milliseconds between write and read', wait), h('button', {}, 'Predict')),
     h('div', { class: 'matrix' }, table(['', ...sizes.map((r) => `R = ${r}${cost(report.read_ms?.find((l) => l.r === r))}`)], sizes.map((w) => [
       h('b', {}, `W = ${w}${cost(report.write_ms?.find((l) => l.w === w))}`),

@@ -24,7 +24,7 @@ async function writeApart(run, { node, kind, key, text }) {
     ? await run.send(node, `${key}?add=${Number(text)}&w=1&r=1`, { method: 'POST', show: true })
     : await run.send(node, kind === 'strong' ? key : `${key}?w=1`, { method: 'PUT', body: text, show: true });
   const outcome = answer.ok ? badge('good', 'accepted') : badge('bad', `refused: ${answer.status}`);
-  return h('span', { id: `${kind}-${node}`, title: !answer.ok && reason(answer) }, h('code', {}, text), ' ', outcome);
+  return h('span', { id: `${kind}-${node}`, title: !answer.ok && reason(answer) }, h('code', {}, `${node}: ${text}`), ' ', outcome);
 }
 
 /** @type {import('./parts.js').Step} */
@@ -58,7 +58,7 @@ export const split = {
 };
 
 const BEFORE = 2000; // milliseconds of load before the kill
-const TOTAL = 6000;
+const AFTER = 4000;
 const ELECTION = { heartbeat: 100, timeout: 1000 }; // etcd's defaults
 
 /** @typedef {{node: string, at: number, ok: boolean}} Attempt  at: milliseconds since the start, when the answer came */
@@ -67,10 +67,11 @@ const ELECTION = { heartbeat: 100, timeout: 1000 }; // etcd's defaults
  * Writes until the time is over. After a failure, the client tries the next node with the same Idempotency-Key.
  * @param {import('./bench.js').Run} run
  * @param {number} home  the index of the node that the client asks first
- * @param {{start: number, attempts: Attempt[]}} log
+ * @param {{start: number, end: number, attempts: Attempt[]}} log
  */
-async function client(run, home, { start, attempts }) {
-  for (let i = home, key = run.key(); performance.now() - start < TOTAL;) {
+async function client(run, home, log) {
+  const { start, attempts } = log;
+  for (let i = home, key = run.key(); performance.now() < log.end;) {
     const { ok } = await run.send(NODES[i], `${key}?w=2`, { method: 'PUT', body: 'hello', headers: { 'Idempotency-Key': key } });
     attempts.push({ node: NODES[i], at: performance.now() - start, ok });
     if (ok) {
@@ -88,7 +89,7 @@ function strips(attempts, killedAt) {
   const end = Math.max(...attempts.map((a) => a.at));
   return h('div', { class: 'strips', role: 'img', 'aria-label': 'The answers of each node over time' },
     NODES.map((node, i) => [nodeName(node), h('div', { class: `strip c${i}`, '--kill': killedAt / end },
-      attempts.filter((a) => a.node === node).map((a) => h('span', { class: a.ok ? '' : 'failed', '--at': a.at / end })))]),
+      attempts.filter((a) => a.node === node).map((a) => h('span', { class: a.ok ? '' : 'failed', '--at': a.at / end, 'data-ms': a.at })))]),
     h('span', {}), h('small', { class: 'ends' }, h('span', {}, 'A line is a write, ✕ a failed attempt.'), h('span', {}, duration(end))));
 }
 
@@ -103,11 +104,12 @@ export const crash = {
   open: () => ({
     async run(run) {
       run.say('Writing…');
-      const log = { start: performance.now(), attempts: /** @type {Attempt[]} */ ([]) };
+      const log = { start: performance.now(), end: Infinity, attempts: /** @type {Attempt[]} */ ([]) };
       const kill = async () => {
         await sleep(BEFORE, run.signal);
         const at = performance.now() - log.start;
         await run.fault('nodes/n1/kill');
+        log.end = performance.now() + AFTER;
         run.say('n1 is dead. The clients go on…');
         return at;
       };

@@ -85,7 +85,7 @@ export async function labPage(main, query, signal) {
   put(last, command(curl('lab/')));
   put(main,
     h('nav', { class: 'steps', 'aria-label': 'Steps' }, STEPS.map((s, i) =>
-      h('a', { id: `step-${s.name}`, href: `#/lab?step=${s.name}`, 'aria-current': s === step && 'step' }, h('b', {}, i + 1), s.title))),
+      h('a', { id: `step-${s.name}`, 'aria-label': s.title, href: `#/lab?step=${s.name}`, 'aria-current': s === step && 'step' }, h('b', {}, i + 1), h('span', {}, s.title)))),
     h('div', { class: 'bench' }, stepCard(step, signal),
       card('Your cluster', 'These are real processes. Disturb them, and watch the sentence on top.', map, buttons, last)));
   lab.addEventListener('change', draw, { signal });

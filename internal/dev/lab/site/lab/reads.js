@@ -2,8 +2,8 @@
 
 import { reason } from '../api.js';
 import { h, notice, put } from '../dom.js';
-import { number, percent } from '../format.js';
-import { median, NODES } from './bench.js';
+import { percent } from '../format.js';
+import { lab, NODES } from './bench.js';
 import { figure, marks, slider } from './parts.js';
 
 /**
@@ -30,7 +30,7 @@ export const stale = {
   name: 'stale',
   title: 'Reads that lie',
   question: 'Can I miss my own write?',
-  text: 'You write in New York with W = 1, and at once read in Tokyo with R = 1. The write needs 75 ms to get there. '
+  text: 'You write in New York with W = 1, and at once read in Tokyo with R = 1. The write needs 75\u00a0ms to get there. '
     + 'Then you do the same in a session, in which each request carries a note of what you have written.',
   action: 'Write and read',
   open: () => ({
@@ -50,15 +50,26 @@ export const stale = {
   }),
 };
 
-const ROUNDS = 90;
-const CLIENTS = 3;
+const ROUNDS = 45;
+
+/**
+ * Predicts from the delays of the links whether a read misses a write. The write is answered after its W-th round trip. The read
+ * begins `gap` milliseconds later, and asks its R nearest replicas.
+ * @param {{writer: string, reader: string, w: number, r: number, gap: number}} round
+ */
+function predictMiss({ writer, reader, w, r, gap }) {
+  const delay = (/** @type {string} */ from, /** @type {string} */ to) => lab.links.find((l) => l.from === from && l.to === to)?.delay_ms ?? 0;
+  const nearest = (/** @type {string} */ from) => [...NODES].sort((a, b) => delay(from, a) - delay(from, b));
+  const begins = 2 * delay(writer, nearest(writer)[w - 1]) + Math.max(gap, 0);
+  return nearest(reader).slice(0, r).every((replica) => begins + delay(reader, replica) < delay(writer, replica));
+}
 
 /** @type {import('./parts.js').Step} */
 export const quorums = {
   name: 'quorums',
   title: 'W + R > N',
   question: 'Which W and R are enough?',
-  text: 'A write reaches W of the N = 3 replicas before it is answered, and a read asks R of them. If W + R > 3, the two groups share a replica. '
+  text: 'A write reaches W of the N = 3 replicas before it is answered, and a read asks R of them. If W\u00a0+\u00a0R\u00a0>\u00a03, the two groups share a replica. '
     + 'This step writes in each city, reads in each city, and counts the misses.',
   action: 'Measure',
   open() {
@@ -77,23 +88,19 @@ export const quorums = {
       async run(run) {
         const choice = { w: w.value(), r: r.value() };
         await run.cities();
-        /** @type {{missed: boolean, gap: number}[]} */
-        const rounds = [];
+        const [missed, predicted] = /** @type {boolean[][]} */ ([[], []]);
         await Promise.all(NODES.map(async (writer, client) => {
-          for (let i = 0; i < ROUNDS / CLIENTS; i++) {
-            rounds.push(await writeAndRead(run, { ...choice, writer, reader: NODES[(i + 2) % 3], show: !client && !i }));
-            run.say(`${rounds.length} of ${ROUNDS} writes and reads…`);
+          for (let i = 0; i < ROUNDS / NODES.length; i++) {
+            const round = { ...choice, writer, reader: NODES[(i + 2) % NODES.length] };
+            const result = await writeAndRead(run, { ...round, show: !client && !i });
+            missed.push(result.missed);
+            predicted.push(predictMiss({ ...round, gap: result.gap }));
+            run.say(`${missed.length} of ${ROUNDS} writes and reads…`);
           }
         }));
-        const gap = Math.max(0, Math.round(median(rounds.map((x) => x.gap))));
-        const { json } = await run.must('n1', `cluster/staleness?t=${gap}`, { show: true });
-        const predicted = json.choices.find((/** @type {typeof choice} */ c) => c.w === choice.w && c.r === choice.r);
-        const share = predicted?.always ? 0 : predicted?.stale?.[0];
-        const missed = rounds.map((x) => x.missed);
         return h('div', { class: 'stats' },
           figure('measured', percent(misses(missed) / ROUNDS), `measured: ${misses(missed)} of ${ROUNDS} reads missed the write`, marks(missed)),
-          figure('predicted', share === undefined ? '–' : percent(share), predicted?.always ? 'guaranteed by arithmetic'
-            : `predicted by the cluster from its last ${number(json.writes)} timed writes, which include those of earlier steps`));
+          figure('predicted', percent(misses(predicted) / ROUNDS), 'predicted for the same reads, from the delays', marks(predicted)));
       },
     };
   },
