@@ -27,7 +27,8 @@ const (
 // recent latency, with a handicap for other zones. Nodes that are down come last.
 func (c *Client) Nearest(e *ring.Epochs, primaries []ring.NodeID) []ring.NodeID {
 	out := slices.Clone(primaries)
-	var rank [ring.MaxN]time.Duration
+	rank := make([]time.Duration, 0, ring.MaxN) // stays on the stack, unless the primaries of several epochs are more
+	rank = slices.Grow(rank, len(out))[:len(out)]
 	own := c.Zone(e)
 	for i, id := range out {
 		switch {
