@@ -19,6 +19,9 @@ const (
 // maxSkew is how far the clocks of a majority may differ, in milliseconds, before a better majority is worth waiting for.
 const maxSkew = 1000
 
+// maxOwnSkew is how far a clock may be from those of a majority, in milliseconds, and still date notes alone.
+const maxOwnSkew = 60_000
+
 // Phase is one round trip to the primaries.
 type Phase uint8
 
@@ -169,6 +172,14 @@ func (t *Tally) Skewed(op *Op) bool {
 	}
 	c := t.clocks(votes)
 	return c.Latest-c.Earliest > maxSkew
+}
+
+// Confirms reports whether the clocks of a majority are near now. Otherwise the coordinator's next write must not skip its
+// prepare: it would drop the notes of other writes too early, or date its own so that other nodes do.
+func (t *Tally) Confirms(now int64) bool {
+	return t.groups.Majority(func(id ring.NodeID) bool {
+		return slices.ContainsFunc(t.votes, func(v vote) bool { return v.node == id && max(v.Clock-now, now-v.Clock) <= maxOwnSkew })
+	})
 }
 
 // clocks returns the clocks of the majority that agrees best. It sorts the votes.

@@ -161,7 +161,9 @@ func (c *conduct) accept(ctx context.Context, at *place, sending *sends, proposa
 		}
 		return try{lost: p}
 	}
-	c.s.ballots.put(c.id, proposal.Ballot)
+	if p.tally.Confirms(c.s.deps.Now().UnixMilli()) {
+		c.s.ballots.put(c.id, proposal.Ballot)
+	}
 	res, failure := at.result(proposal.Answer, p.tally.Votes())
 	return try{result: res, failure: failure}
 }
