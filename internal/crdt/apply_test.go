@@ -152,6 +152,27 @@ func TestARetryCountsOnce(t *testing.T) {
 	}
 }
 
+// A node returns with an attempt that it never sent, and the key has dropped the retry's receipt. Only the retry's coordinator can
+// tell, and only while the key has the stranded receipt. docs/known-limits.md states the limit.
+func TestOnlyTheRetrysCoordinatorVoidsAStrandedAttempt(t *testing.T) {
+	for _, c := range []struct{ writesAfterReturn, surplus int }{{keptReceipts - 1, 0}, {keptReceipts, 1000}} {
+		stranded, other := newReplica(1), newReplica(2)
+		stranded.must(t, named(0, add(1000)))
+		other.must(t, named(0, add(1000)))
+		for i := range keptReceipts {
+			other.must(t, named(1+i, add(0)))
+		}
+		stranded.hear(other)
+		for i := range c.writesAfterReturn {
+			stranded.must(t, named(1000+i, add(0)))
+		}
+		stranded.expect(t, "2000")
+		other.hear(stranded)
+		other.must(t, add(0))
+		other.expect(t, strconv.Itoa(1000+c.surplus))
+	}
+}
+
 // One attempt is stranded on its node. The other is acknowledged, and then the counter is reset. Either may have the earlier stamp.
 func TestAResetRemovesAllAttemptsOfARequest(t *testing.T) {
 	for _, nodes := range [][2]byte{{1, 2}, {2, 1}} {
