@@ -58,6 +58,9 @@ func rollingUpgrade(t *testing.T, commit string) {
 	u.replace(f.nodes[1], binary)
 	u.awaitOlder(1)
 	u.typeIsRefused("n3")
+	if refusal := expect(t, http.StatusConflict, "PUT", f.nodes[0].url("/buckets/locks"), `{"consistency":"strong"}`); !strings.Contains(refusal, " n3 first") {
+		t.Errorf("the refusal of a strong bucket does not name just n3: %s", refusal)
+	}
 	u.replace(f.nodes[2], binary)
 	u.awaitOlder(0)
 	if u.regular != nil {

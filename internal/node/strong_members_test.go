@@ -1,0 +1,39 @@
+package node
+
+import (
+	"encoding/json"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
+)
+
+// A bucket with one replica loses its majority with any member.
+func TestRemovingAStrongMajorityNeedsAConfirmation(t *testing.T) {
+	tier.Heavy(t)
+	t.Parallel()
+	var nodes []*Node
+	for _, c := range settings(t, 3) {
+		c.Partitions, c.DefaultTimeout = 8, 30*time.Second
+		nodes = append(nodes, start(t, c))
+	}
+	ready(t, nodes...)
+	askNode(t, nodes[0], "PUT /buckets/s", `{"consistency":"strong","n":1}`).is(t, 202, `"n":1`, `"consistency":"strong"`)
+	askNode(t, nodes[1], "PUT /buckets/s", beStrong).is(t, 200, `"n":1`)
+	if err := nodes[2].Stop(); err != nil {
+		t.Fatal(err)
+	}
+	var plan client.Plan
+	for deadline := time.Now().Add(time.Minute); plan.Epoch == 0; <-time.After(20 * time.Millisecond) {
+		r := askNode(t, nodes[0], "GET /cluster/plan?action=remove&node=n3", "")
+		if err := json.Unmarshal([]byte(r.body), &plan); err != nil || time.Now().After(deadline) {
+			t.Fatal(r.body)
+		}
+	}
+	confirmation := fmt.Sprint("at_risk=", len(plan.AtRisk))
+	askNode(t, nodes[0], "POST /cluster/remove/n3", "").is(t, 409, "strong bucket s", confirmation)
+	askNode(t, nodes[0], "POST /cluster/remove/n3?at_risk=0", "").is(t, 409)
+	askNode(t, nodes[0], "POST /cluster/remove/n3?"+confirmation, "").is(t, 202)
+}
