@@ -323,7 +323,7 @@ func TestBucketsOfOthersAreNotListed(t *testing.T) {
 func TestTheAdminOfABucketDoesNotChangeItsReplicas(t *testing.T) {
 	w := newWorld(t, Options{Required: true})
 	credentials := w.credentials()
-	for body, want := range map[string]int{`{"n":2}`: 403, `{"n":2,"ttl":"1h"}`: 403, `{"n":3,"ttl":"1h"}`: 200} {
+	for body, want := range map[string]int{`{"n":2}`: 403, `{"consistency":"strong"}`: 403, `{"n":2,"ttl":"1h"}`: 403, `{"n":3,"ttl":"1h"}`: 200} {
 		if res := w.with(credentials['a'], "PUT", "/buckets/b", body); res.Code != want {
 			t.Errorf("%s: %d %s", body, res.Code, res.Body)
 		}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -12,7 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 // reply is an answer of a node.
@@ -78,6 +81,7 @@ func TestStrongBucketsOverHTTP(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, []*Node){
 		"properties": strongProperties, "conditions": strongConditions, "one winner": strongOneWinner, "retries": strongRetries,
 		"refusals": strongRefusals, "batches and listings": strongBatches, "expiry": strongExpiry,
+		"plain requests": strongAgainstPlain,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, nodes) })
 	}
@@ -214,6 +218,20 @@ func strongBatches(t *testing.T, nodes []*Node) {
 	}
 	askNode(t, nodes[1], "GET /kv/s?prefix=b/&r=quorum", "").is(t, 200, `"keys":["b/1"]`)
 	askNode(t, nodes[2], "GET /kv/s?prefix=b/&values=true", "").is(t, 200, `"value":"1"`, `"fence":`)
+}
+
+// A plain request passed the handler before its bucket became strong, and reaches the coordinator afterwards.
+func strongAgainstPlain(t *testing.T, nodes []*Node) {
+	askNode(t, nodes[0], "PUT /kv/s/p", "kept").is(t, 204)
+	c := nodes[1].coordinator
+	_, put := c.Put(t.Context(), coordinator.PutRequest{Bucket: "s", Key: "p", W: 2, Write: vclock.Write{Value: []byte("late"), LastWriteWins: true}})
+	_, get := c.Get(t.Context(), coordinator.GetRequest{Bucket: "s", Key: "p", R: 2})
+	for _, err := range []error{put, get} {
+		if q, ok := errors.AsType[*coordinator.QuorumError](err); !ok || q.Kind != coordinator.NotReady {
+			t.Errorf("a plain request: %v", err)
+		}
+	}
+	askNode(t, nodes[2], "GET /kv/s/p", "").is(t, 200, "kept")
 }
 
 func strongExpiry(t *testing.T, nodes []*Node) {
