@@ -136,7 +136,7 @@ func (c *changeFlags) change(ctx context.Context, s *streams, ch client.Change) 
 // confirm reads a yes from a person.
 func confirm(s *streams) error {
 	fmt.Fprint(s.err, "Go on? Type yes: ")
-	line, err := bufio.NewReader(s.in).ReadString('\n')
+	line, err := bufio.NewReader(io.LimitReader(s.in, 1<<10)).ReadString('\n')
 	if strings.TrimSpace(line) == "yes" {
 		return nil
 	}

@@ -76,6 +76,7 @@ func (r *partReader) next() (p part, err error) {
 	}
 	size := int64(binary.LittleEndian.Uint32(head[len(marker):]))
 	r.packed.Reset()
+	r.packed.Grow(len(head) + int(size) + bytes.MinRead) // growing by steps would take twice the memory
 	if _, err := io.CopyN(&r.packed, r.in, int64(len(head))+size); errors.Is(err, io.EOF) {
 		return p, r.reread(errCut)
 	} else if err != nil {

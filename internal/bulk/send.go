@@ -183,9 +183,6 @@ func (w *Writer) single(ctx context.Context, op client.Op) (r client.Result, err
 		if o, err = bucket.Get(ctx, op.Key, client.Read{Timeout: w.opt.Timeout}); o != nil {
 			r = client.Result{Status: http.StatusMultipleChoices, Context: o.Context, Siblings: o.Siblings}
 		}
-	case "delete":
-		opt.NoTTL = false
-		written, err = bucket.Delete(ctx, op.Key, opt)
 	default:
 		opt.ContentType, opt.ContentEncoding = op.ContentType, op.ContentEncoding
 		if op.Op == confirm {

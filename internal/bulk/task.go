@@ -38,9 +38,6 @@ func newTask(r Record, hash uint64) *task {
 }
 
 func (t *task) finished() bool {
-	if t.Delete {
-		return t.step > 0
-	}
 	return t.step >= len(t.Values) || t.result.Outcome == Refused
 }
 
@@ -96,7 +93,7 @@ func (w *Writer) readStep(batch []*task) error {
 }
 
 func (w *Writer) needsRead(t *task) bool {
-	if t.Delete || w.opt.Existing == Add || w.opt.Existing == Replace && t.result.Outcome == Stored {
+	if w.opt.Existing == Add || w.opt.Existing == Replace && t.result.Outcome == Stored {
 		return false
 	}
 	return w.mustRead.Load() || w.written.add(t.hash)
@@ -141,15 +138,14 @@ func (w *Writer) write(tasks []*task, ops []client.Op) error {
 
 // nextWrite returns the write of the present step, if one is needed.
 func (t *task) nextWrite(existing Existing) (op client.Op, needed bool) {
-	op = client.Op{Op: "delete", Bucket: t.Bucket, Key: t.Key, IdempotencyKey: t.idempotencyKey()}
-	if t.Delete {
-		return op, true
-	}
 	v := t.Values[t.step]
 	if t.result.Outcome == Refused || expired(v.Expires) {
 		return op, false
 	}
-	op.Op, op.Value, op.ContentType, op.ContentEncoding, op.Expires = "put", v.Bytes, v.ContentType, v.ContentEncoding, v.Expires
+	op = client.Op{
+		Op: "put", Bucket: t.Bucket, Key: t.Key, IdempotencyKey: t.idempotencyKey(),
+		Value: v.Bytes, ContentType: v.ContentType, ContentEncoding: v.ContentEncoding, Expires: v.Expires,
+	}
 	if existing == Replace {
 		op.Context = t.context
 	} else if kept := existing == Keep && t.holdsOther(); kept || t.holdsNext() {

@@ -30,7 +30,6 @@ const (
 type Record struct {
 	Bucket, Key string
 	Values      []Value // several become siblings; the newest is last
-	Delete      bool    // delete the key; Values must be empty
 
 	// ID names the record. The Idempotency-Keys of its writes are made from it, so a later run that sends the record
 	// under the same ID has no second effect while the key remembers the first. Empty: the Writer makes one.
@@ -57,7 +56,7 @@ type Outcome int
 const (
 	Expired   Outcome = iota // no value was left to write
 	Unchanged                // the key was left as it was
-	Stored                   // a write or the delete was acknowledged
+	Stored                   // a write was acknowledged
 	Refused                  // a node will not take this record; Result.Err says why
 )
 

@@ -77,9 +77,9 @@ func TestWriterTreatsExistingValuesAsAsked(t *testing.T) {
 		Replace:    {"same": "a", "other": "a", "part": "a|b", "new": "a|a"},
 	} {
 		b := fmt.Sprint("b", existing)
-		writeAll(t, c, WriterOptions{}, textRecord(b, "same", "a"), textRecord(b, "other", "x"), textRecord(b, "part", "a"), textRecord(b, "gone", "a"))
+		writeAll(t, c, WriterOptions{}, textRecord(b, "same", "a"), textRecord(b, "other", "x"), textRecord(b, "part", "a"))
 		results := writeAll(t, c, WriterOptions{Existing: existing}, textRecord(b, "same", "a"), textRecord(b, "other", "a"),
-			textRecord(b, "part", "a", "b"), textRecord(b, "new", "a", "a"), Record{Bucket: b, Key: "gone", Delete: true})
+			textRecord(b, "part", "a", "b"), textRecord(b, "new", "a", "a"))
 		wantTexts(t, c.Bucket(b), want)
 		if got := results["same"].Outcome == Unchanged; got != (existing == AddMissing || existing == Keep) {
 			t.Errorf("choice %d: %+v", existing, results["same"])
