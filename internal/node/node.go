@@ -374,7 +374,8 @@ func (n *Node) joinProtocols() (err error) {
 		Progress: n.cluster.Look,
 		Load: func() antientropy.Load {
 			under, begun := n.coordinator.Load()
-			return antientropy.Load{Under: under, Begun: begun}
+			strongUnder, strongBegun := n.strong.Load()
+			return antientropy.Load{Under: under + strongUnder, Begun: begun + strongBegun}
 		},
 	}, antientropy.Options{BytesPerSecond: transferRate})
 	if err != nil {

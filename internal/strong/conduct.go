@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/register"
-	"github.com/dunlindb/dunlin/ring"
 )
 
 // The random pause between two tries doubles within these bounds.
@@ -116,7 +115,7 @@ func (c *conduct) shortcut(ctx context.Context, at *place, sending *sends) (t tr
 			return try{result: res}, true
 		}
 	}
-	if failure := c.noRoom(at); failure != nil {
+	if failure := s.noRoom(at, c.req); failure != nil {
 		return try{failure: failure}, true
 	}
 	last := s.ballots.take(c.id) // rule 4
@@ -134,23 +133,6 @@ func (c *conduct) shortcut(ctx context.Context, at *place, sending *sends) (t tr
 		s.ballots.clear() // the rival may have written other keys, too
 	}
 	return t, true
-}
-
-// noRoom refuses a value before its prepare, if too many primaries have lately had no room.
-func (c *conduct) noRoom(at *place) *Error {
-	full := &c.s.peers.Full
-	if !c.req.Stores() || full.None() {
-		return nil
-	}
-	room := make(map[ring.NodeID]bool)
-	for _, id := range at.holders() {
-		room[id] = !full.Has(id)
-	}
-	hasRoom := func(id ring.NodeID) bool { return room[id] }
-	if at.groups.Majority(hasRoom) {
-		return nil
-	}
-	return at.tooFew(hasRoom, Full, wordFull, "too few primaries have room on their disks")
 }
 
 func (c *conduct) accept(ctx context.Context, at *place, sending *sends, proposal register.Proposal) try {

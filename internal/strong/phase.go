@@ -230,7 +230,7 @@ func (p *phase) hear(a answer) {
 		word, st.untouched = classify(a.err)
 		p.refused(a.seat, word, a.err.Error())
 		if word == wordFull {
-			p.s.peers.Full.Add(st.node)
+			p.s.full.add(st.node)
 		}
 	case a.stale:
 		st.untouched = true
@@ -239,9 +239,6 @@ func (p *phase) hear(a answer) {
 		st.word, st.detail = wordVoted, ""
 		if p.req.Trace != nil {
 			p.req.Trace.Add("vote", st.node, fmt.Sprintf("%v: %s", p.call.phase, holding(a.Object)))
-		}
-		if p.call.newValue && !p.s.peers.Full.None() {
-			p.s.peers.Full.Remove(st.node)
 		}
 	default:
 		p.refused(a.seat, wordOutvoted, holding(a.Object))

@@ -79,6 +79,7 @@ func encoded(r report, err error) ([]byte, error) {
 
 // admit returns the key of a call, if this node is to take part.
 func (s *Service) admit(c *call) (replica.Key, error) {
+	s.begun.Add(1)
 	if err := s.usable(c); err != nil {
 		return replica.Key{}, err
 	}

@@ -71,11 +71,8 @@ func (s *Service) forward(ctx context.Context, at *place, to ring.NodeID, req *R
 	member, _ := at.epochs.Member(to)
 	others := func(id ring.NodeID) bool { return id != to }
 	failure := at.tooFew(others, Unavailable, word, fmt.Sprintf("the coordinator %s did not answer: %v", member.Name, err))
-	switch word {
-	case wordTimeout:
+	if word == wordTimeout { // a node that is stopping says that it is overloaded, so that, too, is left to the next primary
 		failure.Cause = ended(ctx)
-	case wordOverloaded:
-		failure.Cause = Overloaded
 	}
 	failure.Indeterminate = !nothing && req.Kind != register.Read
 	return Result{}, failure

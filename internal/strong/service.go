@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -66,7 +67,11 @@ type Service struct {
 	fence   peer.Fence
 	turns   turns
 	ballots ballots
+	full    fullDisks
 	metrics metrics
+	// Requests of clients that are under way, and all work for clients since the start, that of other nodes included.
+	under atomic.Int64
+	begun atomic.Uint64
 
 	stop context.CancelFunc
 	work sync.WaitGroup
@@ -94,7 +99,10 @@ func (s *Service) Close() {
 // An absent key is no error. If the register refuses the request, the error is that of its
 // register.Verdict, and the result describes the key. Every other error is an *Error.
 func (s *Service) Do(ctx context.Context, req Request) (Result, error) {
+	s.begun.Add(1)
+	s.under.Add(1)
 	res, failure := s.do(ctx, &req)
+	s.under.Add(-1)
 	s.metrics.done(failure)
 	if failure != nil {
 		req.Trace.Add("result", s.deps.Self, failure.Reason)
@@ -103,6 +111,9 @@ func (s *Service) Do(ctx context.Context, req Request) (Result, error) {
 	req.Trace.Add("result", s.deps.Self, "a majority has voted")
 	return res, res.Verdict.Err()
 }
+
+// Load returns how many requests of clients are under way here, and how many this node has had a part in.
+func (s *Service) Load() (under int, begun uint64) { return int(s.under.Load()), s.begun.Load() }
 
 func (s *Service) do(ctx context.Context, req *Request) (Result, *Error) {
 	at, failure := s.place(s.deps.View.Epochs(), req)

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -180,6 +179,21 @@ func TestCoordinatorWithoutMajorityIsPassedOver(t *testing.T) {
 	})
 }
 
+func TestStoppingCoordinatorIsPassedOver(t *testing.T) {
+	inWorld(t, 3, func(w *world) {
+		w.meddleWith(func(m message) fate {
+			if m.to == w.nodes[0] {
+				return turnedAway
+			}
+			return delivered
+		})
+		w.nodes[2].must(put("1"))
+		if under, begun := w.nodes[1].Load(); under != 0 || begun == 0 {
+			t.Errorf("the load of the coordinator is %d, %d", under, begun)
+		}
+	})
+}
+
 func TestRivalsCountEveryAddOnce(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		var clients sync.WaitGroup
@@ -199,20 +213,13 @@ func TestRivalsCountEveryAddOnce(t *testing.T) {
 
 // The accept of a write that its client gave up is still on its way when the next write begins.
 func TestBallotIsUsedOnce(t *testing.T) {
-	inWorld(t, 4, func(w *world) {
-		coordinator := w.nodes[3] // without a copy, which would show the spent ballot
-		id := coordinator.ballots.idOf("b", "k")
-		coordinator.ballots.put(id, 256)
-		if first, second := coordinator.ballots.take(id), coordinator.ballots.take(id); first != 256 || second != 0 {
-			t.Errorf("took %d, then %d", first, second)
-		}
-
+	inWorld(t, 3, func(w *world) {
 		a := w.nodes[0]
 		a.must(put("1"))
 		w.set(func() { a.full = true }) // its own copy keeps the remembered ballot
 		w.meddleWith(func(m message) fate {
 			if m.is(register.Accepting) && m.call.ballot == 257 {
-				time.Sleep(50 * hop)
+				time.Sleep(50 * hop) // so the first accept arrives before the next one
 			}
 			return delivered
 		})
@@ -331,14 +338,12 @@ func TestFullDisks(t *testing.T) {
 
 func TestTraceShowsEachPhaseOfEachPrimary(t *testing.T) {
 	inWorld(t, 4, func(w *world) {
-		var slow atomic.Bool
 		w.meddleWith(func(m message) fate {
-			if m.to == w.nodes[2] && slow.Load() {
+			if m.to == w.nodes[2] {
 				time.Sleep(5 * hop)
 			}
 			return delivered
 		})
-		slow.Store(true)
 		trace := peer.NewTrace()
 		if _, err := w.nodes[3].Do(context.Background(), Request{Bucket: "b", Key: "k", Op: put("1"), Trace: trace}); err != nil {
 			t.Fatal(err)

@@ -48,6 +48,7 @@ const (
 	delivered fate = iota
 	lost
 	answerLost
+	turnedAway // by a node that is stopping
 )
 
 type node struct {
@@ -66,6 +67,10 @@ type node struct {
 }
 
 var errBroken = errors.New("the connection broke")
+
+type stopping struct{ error }
+
+func (stopping) Overloaded() bool { return true }
 
 func inWorld(t *testing.T, members int, test func(w *world)) {
 	t.Helper()
@@ -295,6 +300,9 @@ func (w *world) deliver(ctx context.Context, m message, body []byte) (b []byte, 
 	}
 	if fate == lost || !m.from.Alive(m.to.id) {
 		return nil, errBroken
+	}
+	if fate == turnedAway {
+		return nil, stopping{errBroken}
 	}
 	done := make(chan struct{})
 	fast := m.to.FastHandlers()[m.endpoint]
