@@ -78,7 +78,7 @@ func (b *Bucket) Lock(ctx context.Context, key string, opt LockOptions) (*Lock, 
 func (l *Lock) Fence() uint64 { return l.fence }
 
 // Context ends with Unlock, or when the lock is lost; its cause then matches ErrLockLost. If the lock cannot be renewed, the context
-// ends a tenth of the TTL before anybody else can take the lock.
+// ends a tenth of the TTL before anybody else can take the lock, provided that the clocks of the nodes agree.
 func (l *Lock) Context() context.Context { return l.ctx }
 
 // Unlock ends the lock's context and releases the lock. An error that matches ErrLockLost says that the lock was not held all the

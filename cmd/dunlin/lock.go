@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -100,28 +101,52 @@ func (c *lockCmd) supervise(ctx context.Context, s *streams, lock *client.Lock) 
 	pid := cmd.Process.Pid
 	if !interactive {
 		pid = -pid
+		defer guardGroup(cmd.Process.Pid)()
 	}
 	signal := func(sig syscall.Signal) { _ = syscall.Kill(pid, sig) } // the command may have ended
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	interrupted, lost := ctx.Done(), lock.Context().Done()
 	var kill <-chan time.Time
+	var killAt time.Time // zero: the lock is not lost
 	for {
 		select {
 		case err := <-ended:
-			if lost == nil && !interactive {
-				signal(syscall.SIGKILL) // children that have outlived it
+			if (lost == nil || ctx.Err() != nil) && !interactive {
+				endGroup(cmd.Process.Pid, cmp.Or(killAt, time.Now().Add(c.TTL/20)))
 			}
 			return exitOf(err)
 		case <-interrupted:
 			interrupted = nil
 			signal(syscall.SIGTERM)
 		case <-lost:
-			lost, kill = nil, time.After(c.TTL/20)
+			lost, kill, killAt = nil, time.After(c.TTL/20), time.Now().Add(c.TTL/20)
 			signal(syscall.SIGTERM)
 		case <-kill:
 			signal(syscall.SIGKILL)
 		}
+	}
+}
+
+// endGroup gives the children that have outlived a command until the deadline, and then kills them.
+func endGroup(group int, deadline time.Time) {
+	for syscall.Kill(-group, 0) == nil && time.Now().Before(deadline) {
+		time.Sleep(10 * time.Millisecond)
+	}
+	_ = syscall.Kill(-group, syscall.SIGKILL) // the group may be empty
+}
+
+// guardGroup starts a shell that kills a process group if this process ends before it calls dismiss. Nobody renews the lock then,
+// and dieWithParent does not reach the command's children. Without a shell, the group has no guard.
+func guardGroup(group int) (dismiss func()) {
+	guard := exec.Command("/bin/sh", "-c", fmt.Sprintf("read x; kill -9 -%d", group))
+	guard.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // signals for this process's group must spare it
+	if _, err := guard.StdinPipe(); err != nil || guard.Start() != nil {
+		return func() {}
+	}
+	return func() {
+		_ = guard.Process.Kill() // it may have ended
+		_ = guard.Wait()         // closes the pipe
 	}
 }
 

@@ -4,5 +4,5 @@ package main
 
 import "syscall"
 
-// dieWithParent does nothing here: the child of a killed process runs on.
+// dieWithParent does nothing here: only guardGroup ends the child of a killed process.
 func dieWithParent(*syscall.SysProcAttr) {}

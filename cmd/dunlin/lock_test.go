@@ -7,15 +7,38 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/proof/testnode"
 )
 
+// outputAfter calls event after the first line of r, and returns the rest once all writers have ended.
+func outputAfter(t *testing.T, r io.Reader, event func()) string {
+	t.Helper()
+	lines := bufio.NewReader(r)
+	if _, err := lines.ReadString('\n'); err != nil {
+		t.Fatal(err)
+	}
+	event()
+	rest, err := io.ReadAll(lines)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(rest)
+}
+
 func TestLockCommand(t *testing.T) {
+	if url := os.Getenv("TEST_LOCK_URL"); url != "" { // this is the process that the test kills
+		args := []string{"lock", "--url", url, "--ttl=3s", "locks", "doomed", "--", "sh", "-c", `(echo; sleep 20; echo survived); true`}
+		run(t.Context(), args, &streams{in: strings.NewReader(""), out: os.Stdout, err: os.Stderr})
+		return
+	}
 	c := testnode.Start(t, func(c *config.Config) { c.Durability = config.DurabilityFsync })
 	url, locks := c.Endpoints()[0], c.Bucket("locks")
 	req, _ := http.NewRequest(http.MethodPut, url+"/buckets/locks?timeout=60s", strings.NewReader(`{"consistency":"strong"}`))
@@ -77,6 +100,38 @@ func TestLockCommand(t *testing.T) {
 		t.Errorf("after an interrupt: %s", got)
 	}
 	free("after an interrupt")
+
+	// The shell ends at once, and its child ignores the signal. The child must not outlive the lock.
+	ctx, interrupt = context.WithCancel(t.Context())
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	go func() {
+		defer w.Close()
+		lock(ctx, w, "--ttl=3s", "locks", "k", "--", "sh", "-c", `exec 2>&-; (trap "" TERM; echo; sleep 20; echo survived); true`)
+	}()
+	if rest := outputAfter(t, r, interrupt); rest != "" {
+		t.Errorf("after an interrupt, a child has %s", rest)
+	}
+
+	doomed := exec.Command(os.Args[0], "-test.run=^TestLockCommand$")
+	doomed.Env = append(os.Environ(), "TEST_LOCK_URL="+url)
+	output, err := doomed.StdoutPipe()
+	if err := errors.Join(err, doomed.Start()); err != nil {
+		t.Fatal(err)
+	}
+	kill := func() { // after a renewal, when the start of the command is surely complete
+		if o, err := locks.Get(t.Context(), "doomed", client.Read{}); err == nil {
+			_, _ = locks.Get(t.Context(), "doomed", client.Read{IfNoneMatch: o.ETag, Wait: time.Minute})
+		}
+		_ = doomed.Process.Kill() // the output shows whether it has worked
+	}
+	if rest := outputAfter(t, output, kill); rest != "" {
+		t.Errorf("after a kill of dunlin lock, a child has %s", rest)
+	}
+	_ = doomed.Wait() // it was killed
 
 	ended = running(t.Context(), `trap "" TERM; echo; sleep 600; true`) // the child keeps the output open until it is killed, too
 	if _, err := locks.Delete(t.Context(), "k", client.Write{}); err != nil {
