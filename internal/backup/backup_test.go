@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -234,6 +235,32 @@ func TestRestoreTreatsExistingKeysAsAsked(t *testing.T) {
 	if res, _, err := restore(t, c, saved, RestoreOptions{Buckets: []string{"people"}, Prefix: "user/3", Into: "copy"}); err != nil || res.Keys != 10 {
 		t.Errorf("%+v, %v", res, err)
 	}
+}
+
+func TestSiblingsThatABucketDropsAreReported(t *testing.T) {
+	c := filled(t)
+	must(c.Bucket("last").SetProperties(t.Context(), client.Properties{"conflict": "lww"}))
+	var saved bytes.Buffer
+	must(Save(t.Context(), c, Stream{&saved}, SaveOptions{Observer: observe(new([]string))})) // one part, of which a sample is read back
+	var failed []string
+	must(Restore(t.Context(), c, memory(saved.Bytes()), RestoreOptions{
+		Buckets: []string{"people"}, Into: "last", Existing: Refuse, Observer: observe(new([]string)),
+		Failed: func(_, key string, _ error) { failed = append(failed, key) },
+	}))
+	if !slices.Equal(failed, []string{"\xfe\n"}) {
+		t.Errorf("failed keys: %q", failed)
+	}
+}
+
+func TestAValueThatTooFewReplicasShowIsNotSaved(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"keys":[{"key":"k","value":"stale","degraded":true}]}`)
+	}))
+	defer node.Close()
+	s := &saver{client: must(client.New([]string{node.URL}, client.Options{}))}
+	defer s.client.Close()
+	s.info.Buckets = []Bucket{{Name: "b"}}
+	wantError(t, s.list(t.Context(), trailer{}, true, func(page) error { return nil }), "too few replicas")
 }
 
 func TestAStrongBucketIsRestoredAsOne(t *testing.T) {

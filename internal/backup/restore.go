@@ -239,7 +239,8 @@ func (r *restorer) count(record bulk.Record, res bulk.Result) {
 	case bulk.Stored:
 		r.result.Keys++
 		r.result.Bytes += res.Bytes
-		if r.VerifyAll || len(r.sample) == 0 || rand.N(100) == 0 {
+		// A bucket with other properties than the backup's may drop siblings without an error, so they are always read back.
+		if r.VerifyAll || len(record.Values) > 1 || len(r.sample) == 0 || rand.N(100) == 0 {
 			r.sample = append(r.sample, record)
 		}
 	case bulk.Unchanged:

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -161,7 +162,7 @@ func (s *saver) list(ctx context.Context, from trailer, values bool, yield func(
 		}
 		for more := true; more; {
 			p, err := s.client.Bucket(b.Name).List(ctx, opt)
-			if err == nil && p.Degraded {
+			if err == nil && (p.Degraded || slices.ContainsFunc(p.Entries, func(e client.Entry) bool { return e.Degraded })) {
 				err = errors.New("too few replicas answer")
 			}
 			if err != nil {
