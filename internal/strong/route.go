@@ -18,6 +18,7 @@ func (s *Service) route(ctx context.Context, req *Request) (Result, *Error) {
 		return Result{}, failure
 	}
 	inDoubt := false
+	var ofFirst *Error // the failure after which a first attempt went on as a retry
 	for _, id := range at.groups[0] {
 		var res Result
 		switch {
@@ -36,11 +37,17 @@ func (s *Service) route(ctx context.Context, req *Request) (Result, *Error) {
 			break
 		}
 		if inDoubt {
+			if !req.Retry {
+				ofFirst = failure
+			}
 			req.Op = req.AsRetry()
 		}
 	}
 	if failure == nil { // all went down since place has looked
 		failure = at.tooFew(func(ring.NodeID) bool { return false }, Unavailable, wordDown, "no primary of the key is up")
+	}
+	if failure.Cause == Forgotten && ofFirst != nil { // the client may know a later since, so it should retry
+		failure = ofFirst
 	}
 	failure.Indeterminate = inDoubt
 	return Result{}, failure

@@ -145,11 +145,34 @@ func TestForwardedWriteGoesOnOnlyAsRetry(t *testing.T) {
 			if between == 0 {
 				outsider.must(add("order"))
 			} else {
-				outsider.fails(add("order"), Forgotten, true)
+				outsider.fails(add("order"), Unavailable, true)
+				b.fails(add("order").AsRetry(), Forgotten, true)
 			}
 			b.shows(strconv.Itoa(between + 1))
 		})
 	}
+}
+
+// The key's notes are full, and the first coordinator fails. Only the client knows a version that is late enough.
+func TestClientMayRetryWhatTheNextPrimaryCannotTell(t *testing.T) {
+	inWorld(t, 4, func(w *world) {
+		a, outsider := w.nodes[0], w.nodes[3]
+		var seen Result
+		for i := range 64 {
+			seen = outsider.must(add(strconv.Itoa(i)))
+		}
+		w.meddleWith(func(m message) fate {
+			if m.to == a {
+				return lost
+			}
+			return delivered
+		})
+		op := add("order")
+		outsider.fails(op, Unavailable, true) // clients give up after Forgotten
+		op.Retry, op.Since = true, seen.Version
+		outsider.must(op)
+		outsider.shows("65")
+	})
 }
 
 func TestForwardedWriteWithoutKeyIsNotSentAgain(t *testing.T) {
