@@ -19,6 +19,22 @@ func TestPagesStayShort(t *testing.T) {
 	}
 }
 
+// A design note has purpose, invariants, protocol, the argument for safety, and rejected alternatives. The story of one bug
+// belongs in the comment of its test.
+func TestDesignNotesStayShort(t *testing.T) {
+	checked := map[string]bool{}
+	for _, s := range sources(t) {
+		page := filepath.Join(s.pkg, "DESIGN.md")
+		if _, err := os.Stat(filepath.Join("../../..", page)); err == nil && !checked[page] {
+			checked[page] = true
+			checkWords(t, page, 3000)
+		}
+	}
+	if len(checked) < 15 {
+		t.Errorf("found only %d design notes", len(checked))
+	}
+}
+
 // checkWords counts words as wc -w does. The path is relative to the repository.
 func checkWords(t *testing.T, page string, limit int) {
 	t.Helper()
