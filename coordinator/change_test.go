@@ -331,3 +331,18 @@ func FuzzDecodeChange(f *testing.F) {
 		}
 	})
 }
+
+// A primary was put back to a release without types. A change that is forwarded to it goes to the next primary.
+func TestAChangePassesAnOlderPrimaryBy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 4)
+		defer w.close()
+		own, other := w.primaries("k")
+		w.setFault(func(_, to int, endpoint string) *fault {
+			return &fault{unknown: endpoint == EndpointChange && to != own[2].index}
+		})
+		if res, err := w.change(other, increment(1)); err != nil || res.Coordinator != own[2].id {
+			t.Errorf("coordinated by %v, %v", res.Coordinator, err)
+		}
+	})
+}

@@ -78,7 +78,7 @@ func classify(err error) failure {
 		f.word, f.certain = wordStale, true
 	case code == CodeNoHint:
 		f.word, f.certain = wordNoHint, true
-	case code == CodeBadRequest:
+	case code == CodeBadRequest || code == peer.CodeUnknownEndpoint:
 		f.certain = true
 	case peer.Expired(err):
 		f.word, f.certain = wordTimeout, peer.NotSent(err)

@@ -42,6 +42,7 @@ type fault struct {
 	delay     time.Duration
 	notSent   bool // refused before a byte left
 	refused   bool // the other node has too much to do, or is stopping
+	unknown   bool // the other node's program lacks the endpoint
 	lostReply bool // arrives and is done, but the answer is lost
 	lost      bool // never arrives; the caller is not told
 }
@@ -386,6 +387,8 @@ func (n *testNode) Call(ctx context.Context, to ring.NodeID, endpoint string, bo
 		return nil, &callError{error: errors.New("connection refused"), notSent: true}
 	case f.refused:
 		return nil, &callError{error: errors.New("this node is stopping"), refused: true}
+	case f.unknown:
+		return nil, &callError{error: errors.New("no endpoint"), code: uint16(peer.CodeUnknownEndpoint)}
 	case f.lost:
 		<-ctx.Done()
 		return nil, &callError{error: ctx.Err()}

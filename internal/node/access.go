@@ -11,6 +11,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -101,7 +102,7 @@ func (n *Node) accessOf(ctx context.Context, id ring.NodeID) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
 	body, err := n.transport.Call(ctx, id, admin.EndpointReport, nil)
-	if isOlder(err) {
+	if peer.Older(err) {
 		return config.AccessOpen, nil
 	}
 	if err != nil {

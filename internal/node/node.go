@@ -24,6 +24,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/lifecycle"
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/reaper"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
@@ -341,7 +342,7 @@ func (n *Node) joinProtocols() (err error) {
 	}
 	n.access, err = access.New(access.Deps{
 		Self: n.self(), Store: meta{n.store}, Peers: n.transport, Alive: n.livePeers, Members: n.otherMembers, Log: n.log, Stamp: stamp, Now: now,
-		Secrets: n.secrets(), Older: isOlder,
+		Secrets: n.secrets(), Older: peer.Older,
 	})
 	if err != nil {
 		return err

@@ -1,10 +1,7 @@
 package node
 
 import (
-	"errors"
-
 	"github.com/dunlindb/dunlin/internal/config"
-	"github.com/dunlindb/dunlin/internal/transport"
 )
 
 // secrets are those with which operators sign their credentials.
@@ -15,10 +12,4 @@ func (n *Node) secrets() (out []string) {
 		}
 	}
 	return out
-}
-
-// isOlder reports whether a peer refused a call because its program does not know the endpoint.
-func isOlder(err error) bool {
-	var failed *transport.Error
-	return errors.As(err, &failed) && failed.Code() == transport.CodeUnknownEndpoint
 }

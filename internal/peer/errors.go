@@ -12,6 +12,9 @@ type Code uint16
 // of what it names. The handler acknowledged nothing.
 const CodeEpoch Code = 1
 
+// CodeUnknownEndpoint comes from the transport of a node whose program lacks the endpoint. No handler ran.
+const CodeUnknownEndpoint Code = 0xff02
+
 // Error is a handler's error with its code.
 type Error struct {
 	code Code
@@ -58,6 +61,9 @@ func Overloaded(err error) bool {
 	}](err)
 	return ok && e.Overloaded()
 }
+
+// Older reports whether a peer refused a call because its program does not know the endpoint.
+func Older(err error) bool { return CodeOf(err) == CodeUnknownEndpoint }
 
 // Expired reports whether a call ended because its time was over, or because the caller gave up.
 func Expired(err error) bool {

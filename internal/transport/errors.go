@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -38,12 +39,12 @@ func (k Kind) String() string {
 // Codes that the transport itself puts in an answer. A handler's own codes are 1 to 0xfeff; an error without
 // a code, or with one outside this range, travels as CodeUnspecified.
 const (
-	CodeReserved        uint16 = 0xff00 // the first reserved code
-	CodeUnspecified     uint16 = 0xff01 // the handler failed without a code
-	CodeUnknownEndpoint uint16 = 0xff02 // the peer serves no such endpoint
-	CodePanic           uint16 = 0xff03 // the handler panicked
-	CodeOverloaded      uint16 = 0xff04 // the peer has too much to do, or is stopping; no handler ran
-	CodeTooLarge        uint16 = 0xff05 // the handler ran; its answer exceeds the largest frame
+	CodeReserved        uint16 = 0xff00                           // the first reserved code
+	CodeUnspecified     uint16 = 0xff01                           // the handler failed without a code
+	CodeUnknownEndpoint uint16 = uint16(peer.CodeUnknownEndpoint) // the peer serves no such endpoint
+	CodePanic           uint16 = 0xff03                           // the handler panicked
+	CodeOverloaded      uint16 = 0xff04                           // the peer has too much to do, or is stopping; no handler ran
+	CodeTooLarge        uint16 = 0xff05                           // the handler ran; its answer exceeds the largest frame
 )
 
 // Error is the error of every failed Call.
