@@ -197,6 +197,10 @@ func (o *overlapping) joinUnfilled() {
 // drop loses the last one that has joined, which holds nothing yet, and one of the two that hold the writes. The other one of them
 // reaches only a part of the members meanwhile.
 func (o *overlapping) drop() {
+	if o.w.plan.Strong { // two lost members are a majority of some strong keys, so their removal would be refused
+		o.leave()
+		return
+	}
 	if o.joined == nil || !o.w.maySpare(o.via, false) || !o.w.countLoss() {
 		return
 	}
