@@ -69,6 +69,9 @@ var strongRules = proofs{
 		"strong-8-first-majority", "the first majority decides an expiry, however its clocks differ",
 		"internal/register/tally.go", "c.Latest-c.Earliest > maxSkew", "c.Latest-c.Earliest > maxSkew && !PLANTED",
 	}, "internal/strong TestLockLastsItsTimeWithAWrongClock"}, {mutant{
+		"strong-8-own-clock", "a coordinator with a wrong clock skips the prepare, and dates notes alone",
+		"internal/strong/conduct.go", "p.tally.Confirms(c.s.deps.Now().UnixMilli())", "p.tally.Confirms(c.s.deps.Now().UnixMilli()) || PLANTED",
+	}, "internal/strong TestFastCoordinatorLosesNoNote"}, {mutant{
 		"strong-9-no-rounds", "a store takes a ballot of any reap round",
 		"internal/strong/primary.go", "\tif c.newValue {\n", "\tif PLANTED {\n\t\thow.Round = 1 << 40\n\t}\n\tif c.newValue {\n",
 	}, "internal/strong TestBallotsGrowOverReaping"}, {mutant{
