@@ -98,5 +98,8 @@ var strongRules = proofs{
 	}, "internal/strong TestSettledEpochFencesOldRequests"}, {mutant{
 		"strong-13-ended", "a primary votes for a request whose oldest epoch has ended",
 		"internal/strong/primary.go", "\treturn s.fence.StillLive", "\tif PLANTED {\n\t\treturn nil\n\t}\n\treturn s.fence.StillLive",
-	}, "internal/strong TestEndedEpochFencesOldRequests"},
+	}, "internal/strong TestEndedEpochFencesOldRequests"}, {mutant{
+		"strong-14-majority-removed", "a majority of a key's primaries is removed without a confirmation",
+		"internal/cluster/epochs/strong.go", "if losesMajority(r.Primaries(p), newest, next)", "if losesMajority(r.Primaries(p), newest, next) && !PLANTED",
+	}, "internal/cluster/epochs TestRemovingAMajorityOfAStrongKey"},
 }
