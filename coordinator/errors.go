@@ -51,6 +51,9 @@ type QuorumError struct {
 
 // Error tells what was required, what was heard, and why it was not enough.
 func (e *QuorumError) Error() string {
+	if e.Parameter == "" { // no replica was asked
+		return e.Reason
+	}
 	return fmt.Sprintf("%s=%d of N=%d, acked %d: %s", e.Parameter, e.Required, e.N, e.Acked, e.Reason)
 }
 

@@ -39,8 +39,11 @@ func (c *Coordinator) get(ctx context.Context, req GetRequest) (GetResult, error
 		if err != nil {
 			return GetResult{}, err
 		}
-		if e.Newest().Strong(req.Bucket) { // a repair would heal a register's record too early
-			return GetResult{}, &QuorumError{Kind: NotReady, Reason: "the bucket has just become strong; send the request again"}
+		if e.Newest().Strong(req.Bucket) {
+			if !req.ofListing {
+				return GetResult{}, &QuorumError{Kind: NotReady, Reason: "the bucket has just become strong; send the request again"}
+			}
+			req.noRepair = true // a repair would heal a register's record too early
 		}
 		res, err := c.read(ctx, e, req)
 		// Either an earlier try has met what replaced a value, and this one knows that, too. Or the key was reaped by then, and

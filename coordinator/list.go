@@ -156,7 +156,7 @@ func (c *Coordinator) judge(ctx context.Context, found []listed, req ListRequest
 			continue
 		}
 		g.Go(func() error {
-			got, err := c.Get(gctx, GetRequest{Bucket: req.Bucket, Key: l.key, R: req.R, PR: req.AtLeast})
+			got, err := c.Get(gctx, GetRequest{Bucket: req.Bucket, Key: l.key, R: req.R, PR: req.AtLeast, ofListing: true})
 			if q, ok := errors.AsType[*QuorumError](err); ok && q.Damaged {
 				live[i] = true // as a read of it says
 				return nil

@@ -79,7 +79,8 @@ type GetRequest struct {
 	// Anyway: what was heard is returned as degraded even if it may lack what the session has seen. It is not for a client to see.
 	Anyway bool
 
-	noRepair bool // a write follows that sends all that was read to every replica
+	noRepair  bool // replicas that are behind are left as they are
+	ofListing bool // the read judges a listed key, which it may do in a strong bucket, too
 }
 
 // GetResult is the merge of what at least R replicas hold; its Object is zero when the key was never written. The
