@@ -186,7 +186,7 @@ func TestBadChangesAreRefused(t *testing.T) {
 		{"POST /kv/counter/k?add=", "", "", 400, "request", "whole number"},
 		{"POST /kv/counter/k?add=1.5", "", "", 400, "request", "whole number"},
 		{"POST /kv/counter/k?add=-1", "5", "", 400, "parameter", "no body"},
-		{"POST /kv/counter/k?add=-1&min=0", "", "", 400, "parameter", "only a strong bucket"},
+		{"POST /kv/counter/k?add=-1&min=0", "", "", 400, "parameter", "min needs a strong bucket"},
 		{"POST /kv/counter/k?add=1", "", "", 422, "overflow", "9007199254740991"},
 		{"POST /kv/counter/k?add=-99999999999999999999", "", "", 422, "overflow", "9007199254740991"},
 		{"PUT /kv/counter/k", "five", "", 400, "request", "whole number"},

@@ -70,7 +70,7 @@ func TestCertificatesThatCannotBeServed(t *testing.T) {
 	c := secure(t, settings(t, 1)[0], dir)
 	c.TLSKey = filepath.Join(dir, "ca.key")
 	_, err := Start(t.Context(), c, slog.New(slog.DiscardHandler), Deps{})
-	if err == nil || !strings.Contains(err.Error(), "--tls-cert (DUNLIN_TLS_CERT)") || !strings.Contains(err.Error(), "ca.key") {
+	if err == nil || !strings.Contains(err.Error(), "--tls-key (DUNLIN_TLS_KEY)") || !strings.Contains(err.Error(), "ca.key is not the key of") {
 		t.Errorf("%v", err)
 	}
 }
