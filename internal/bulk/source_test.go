@@ -208,6 +208,9 @@ func (r *repeated) Read(p []byte) (n int, err error) {
 
 // The test counts all allocations, garbage included, which bounds the memory.
 func TestLargeInputIsRefusedWithLittleMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the race detector runs the short tests, and its builds allocate more")
+	}
 	for _, test := range []struct {
 		start, fill, end string
 		size             int64
