@@ -211,6 +211,9 @@ func (c *Coordinator) coordinate(ctx context.Context, k replica.Key, req PutRequ
 	if req.typed != nil {
 		return s.change(ctx)
 	}
+	if primary {
+		s.catchUpWithContext(ctx)
+	}
 	if req.Write.ID.Client || req.Write.Deleted && !req.HasContext {
 		res, done, err := s.lookFirst(ctx)
 		if done || err != nil {

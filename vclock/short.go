@@ -34,6 +34,9 @@ func (c Context) Short(o Object) Context {
 	return c
 }
 
+// MayBeShort reports whether Short may have left out requests that c had named.
+func (c Context) MayBeShort() bool { return len(c.IDs) >= shortNotes }
+
 // recentIDs returns those of ids that belong to one of the latest siblings or notes.
 func (o Object) recentIDs(ids []WriteID) []WriteID {
 	notes := slices.SortedStableFunc(slices.Values(o.Retired), func(x, y Retired) int { return cmp.Compare(y.At, x.At) })

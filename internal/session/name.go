@@ -35,6 +35,9 @@ func KeyOf(s vclock.Scope) uint64 {
 	return binary.BigEndian.Uint64(h.Sum(nil)) >> 16
 }
 
+// NameOfDot returns the name of a write without its key. That is enough for KnownTo.
+func NameOfDot(d vclock.Dot) Name { return Name{Actor: actorOf(d.Actor), Counter: d.Counter} }
+
 func actorOf(a vclock.Actor) uint64 {
 	h := fnv.New64a()
 	var b [32]byte
