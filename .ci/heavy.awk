@@ -2,7 +2,7 @@
 # pattern for -run.
 /^=== (RUN|CONT|NAME) / { split($3, path, "/"); test = path[1] }
 /: a heavy test: / && !(test in seen) { seen[test]; names = names (names == "" ? "" : "|") test }
-/^ok / {
+/^(ok |FAIL\t)/ {
   if (names != "") print $2, "^(" names ")$"
   names = ""
   split("", seen)
