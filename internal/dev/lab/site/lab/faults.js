@@ -20,9 +20,16 @@ const KINDS = [
  * @param {{node: string, kind: string, key: string, text: string}} write
  */
 async function writeApart(run, { node, kind, key, text }) {
-  const answer = kind === 'counter'
-    ? await run.send(node, `${key}?add=${Number(text)}&w=1&r=1`, { method: 'POST', show: true })
-    : await run.send(node, kind === 'strong' ? key : `${key}?w=1`, { method: 'PUT', body: text, show: true });
+  const put = { method: 'PUT', body: text, show: true };
+  let answer;
+  if (kind === 'counter') answer = await run.send(node, `${key}?add=${Number(text)}&w=1&r=1`, { method: 'POST', show: true });
+  else if (kind !== 'strong') answer = await run.send(node, `${key}?w=1`, put);
+  else {
+    // If n3 conducts this key's writes, a first attempt of the majority gets no answer from it.
+    const options = { ...put, headers: { 'Idempotency-Key': `${key}-${node}` } };
+    answer = await run.send(node, key, options);
+    if (!answer.ok && node !== 'n3') answer = await run.insist(node, `${key}?since=0`, options);
+  }
   const outcome = answer.ok ? badge('good', 'accepted') : badge('bad', `refused: ${answer.status}`);
   return h('span', { id: `${kind}-${node}`, title: !answer.ok && reason(answer) }, h('code', {}, `${node}: ${text}`), ' ', outcome);
 }
