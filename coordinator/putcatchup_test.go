@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -15,6 +16,7 @@ func missTen(w *world, through, behind *testNode) (first PutRequest, seen vclock
 	w.cutOff(behind)
 	defer w.comesBack(behind)
 	for i := range 10 {
+		time.Sleep(time.Second) // notes are ordered by their time
 		req := PutRequest{Key: "k", HasContext: true, Write: vclock.Write{
 			Value: fmt.Append(nil, i), Context: seen, ID: vclock.WriteID{Key: [16]byte{byte(i)}, Client: true},
 		}}
