@@ -95,6 +95,8 @@ type getShell struct {
 	zone     string // of this node
 	// local is this node's own copy, which other replicas are compared with; nil if there is none.
 	local *vclock.Digest
+	// withNotes: every replica sends its object. Copies with equal digests may differ in their notes of replaced requests.
+	withNotes bool
 	// fallbacks may be asked for hints: when too few primaries are left, if the request is sloppy, and for what a session has seen.
 	fallbacks      []ring.NodeID
 	sloppy         bool
@@ -121,7 +123,7 @@ func (c *Coordinator) read(ctx context.Context, e *ring.Epochs, req GetRequest) 
 	k := replica.Key{Partition: r.Partition(req.Bucket, req.Key), Bucket: req.Bucket, Key: req.Key}
 	s := &getShell{
 		c: c, epochs: e, ring: r, key: k, trace: req.Trace, zone: c.peers.Zone(e), fullFrom: nobody, lastWriteWins: req.LastWriteWins,
-		sloppy: req.Sloppy, seen: req.Seen, where: req.Hears != session.AsAsked && !e.Changing(),
+		sloppy: req.Sloppy, withNotes: req.withNotes, seen: req.Seen, where: req.Hears != session.AsAsked && !e.Changing(),
 	}
 	s.cancels = s.two[:0] // most reads need no more
 	candidates := c.peers.Nearest(e, r.Primaries(k.Partition))
@@ -284,6 +286,7 @@ func (s *getShell) readLocal() {
 		return
 	}
 	s.full, s.local = true, &got.Digest
+	s.withNotes = s.withNotes && got.Object.MayLackNotes()
 	a := answerOf(got)
 	a.everywhere = s.where && s.c.everywhere(s.key, got)
 	s.traceAnswer(s.c.deps.Self, a)
@@ -311,7 +314,7 @@ func answerOf(c replica.Copy) answer {
 func (s *getShell) ask(ctx context.Context, i int) {
 	m := readMessage{epoch: s.ring.Epoch(), bucket: s.key.Bucket, key: s.key.Key, mode: readDigest}
 	switch {
-	case s.core.replicas[i].fallback:
+	case s.core.replicas[i].fallback || s.withNotes:
 		m.mode = readFull
 	case s.local != nil:
 		m.mode, m.digest = readUnless, *s.local

@@ -59,7 +59,11 @@ func (c *getCore) addAnswer(i int, a answer) {
 		a.hasObject = true // nothing held: there is no more to fetch
 	}
 	if a.hasObject {
-		c.objects[a.digest] = a.object
+		o := a.object
+		if same := c.objects[a.digest]; len(same.Retired) > 0 { // a digest does not cover the notes
+			o = vclock.Merge(o, same)
+		}
+		c.objects[a.digest] = o
 	}
 	c.replicas[i].state, c.replicas[i].answer = acked, a
 	c.round = min(c.round, a.round)

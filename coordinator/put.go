@@ -212,7 +212,7 @@ func (c *Coordinator) coordinate(ctx context.Context, k replica.Key, req PutRequ
 		return s.change(ctx)
 	}
 	if primary {
-		s.catchUpWithContext(ctx)
+		s.completeContext(ctx)
 	}
 	if req.Write.ID.Client || req.Write.Deleted && !req.HasContext {
 		res, done, err := s.lookFirst(ctx)

@@ -80,6 +80,7 @@ type GetRequest struct {
 	Anyway bool
 
 	noRepair  bool // replicas that are behind are left as they are
+	withNotes bool // the result has the notes of all replicas that are heard
 	ofListing bool // the read judges a listed key, which it may do in a strong bucket, too
 }
 

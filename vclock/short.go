@@ -37,6 +37,10 @@ func (c Context) Short(o Object) Context {
 // MayBeShort reports whether Short may have left out requests that c had named.
 func (c Context) MayBeShort() bool { return len(c.IDs) >= shortNotes }
 
+// MayLackNotes reports whether o may have learnt of its latest requests from a short context. It may then lack older notes that
+// another copy with the same digest has.
+func (o Object) MayLackNotes() bool { return len(o.Retired) >= shortNotes }
+
 // recentIDs returns those of ids that belong to one of the latest siblings or notes.
 func (o Object) recentIDs(ids []WriteID) []WriteID {
 	notes := slices.SortedStableFunc(slices.Values(o.Retired), func(x, y Retired) int { return cmp.Compare(y.At, x.At) })

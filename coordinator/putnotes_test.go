@@ -49,15 +49,26 @@ func TestARetryAfterAShortContextIsRecognised(t *testing.T) {
 	})
 }
 
-func TestAWriteWithAShortContextNeedsNoOtherReplica(t *testing.T) {
+// The same, while the replica is cut off: it cannot fetch the older notes. The retry finds them at the other replica that it reads.
+func TestARetryAfterAShortContextInASplitIsRecognised(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 3)
 		defer w.close()
 		own, _ := w.primaries("k")
-		_, seen := missTen(w, own[0], own[2])
+		first, seen := missTen(w, own[0], own[2])
 		w.setFault(func(int, int, string) *fault { return &fault{lost: true} })
 		if _, err := w.put(own[2], PutRequest{Key: "k", HasContext: true, W: 1, Write: vclock.Write{Value: []byte("last"), Context: seen}}); err != nil {
-			t.Error(err)
+			t.Fatal(err)
+		}
+		w.setFault(nil)
+		time.Sleep(time.Minute) // the suspicions end
+		if _, err := w.get(own[0], "k", 3); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		lacking := own[2].copyOf(own[2].key("k"))
+		if res, err := w.put(own[2], first); err != nil || !res.Repeated || len(lacking.Object.Retired) >= 10 {
+			t.Errorf("repeated %v at a replica with %d notes, %v", res.Repeated, len(lacking.Object.Retired), err)
 		}
 	})
 }

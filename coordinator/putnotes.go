@@ -1,0 +1,45 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+
+	"github.com/dunlindb/dunlin/internal/session"
+	"github.com/dunlindb/dunlin/vclock"
+)
+
+// completeContext adds to a short context the requests that it leaves out, if this node has missed writes that the client has seen.
+//
+// A short context names only the latest requests. The write would give this node's copy the digest of the others, but not their
+// older notes, and anti-entropy would not bring these.
+//
+// The write goes on after any failure here: it needs no other replica unless its client has asked for one.
+func (s *putShell) completeContext(ctx context.Context) {
+	seen := s.req.Write.Context
+	if !seen.MayBeShort() {
+		return
+	}
+	own, _ := s.c.ownCopy(s.key, false) // after an error, it lacks all
+	req := GetRequest{Bucket: s.key.Bucket, Key: s.key.Key, R: 1, Anyway: true, withNotes: true, Trace: s.req.Trace}
+	for _, d := range seen.Vector {
+		if !own.Object.Context.Covers(d) {
+			req.Seen = append(req.Seen, session.NameOfDot(d))
+		}
+	}
+	if len(req.Seen) == 0 {
+		return
+	}
+	s.req.Trace.Add("look", s.c.deps.Self, "the client has seen more than this node")
+	ctx, cancel := context.WithTimeout(ctx, patienceOf(ctx)/2)
+	defer cancel()
+	got, err := s.c.get(ctx, req)
+	if err != nil {
+		return
+	}
+	ids := slices.Clone(seen.IDs)
+	for _, note := range got.Object.Retired {
+		ids = append(ids, note.ID)
+	}
+	slices.SortFunc(ids, vclock.WriteID.Compare)
+	s.req.Write.Context.IDs = slices.Compact(ids)
+}
