@@ -59,8 +59,10 @@ func (c *client) learn(answers ...answer) {
 // late is a write that was acknowledged some time ago.
 type late struct {
 	request
-	at time.Duration
-	of *checker.Operation // that it was
+	key   string // by bucket and key
+	keyed int    // the key's writes with an Idempotency-Key, when this one began
+	at    time.Duration
+	of    *checker.Operation // that it was
 }
 
 const (
@@ -154,6 +156,11 @@ func (c *client) step() {
 		}
 	case len(c.late) > 0:
 		if l := c.late[c.rnd.IntN(len(c.late))]; c.Since()-l.at < lateFor {
+			// A replica may lack the note of a request that a short context left out. It recognises such a retry only
+			// if R replicas answer, so the retry is strict. A context names four; one may have begun before this request.
+			if c.keyedWrites(l.key)-l.keyed >= 3 && !strings.Contains(l.path, "sloppy=false") {
+				l.path += "&sloppy=false"
+			}
 			c.again(l)
 		}
 	}
@@ -236,11 +243,12 @@ func (c *client) put(p place, s seen, idempotent bool) {
 	if idempotent {
 		q.idempotency = name
 	}
+	keyed := c.keyedWrites(p.name())
 	if token := c.write(p, o, q); token != "" {
 		c.memory[p.name()] = seen{token: token, sure: s.sure, maybe: append(slices.Clone(s.maybe), name)}
 	}
 	if idempotent && o.Outcome == checker.Acked {
-		l := late{request: q, at: c.Since(), of: o}
+		l := late{request: q, key: p.name(), keyed: keyed, at: c.Since(), of: o}
 		c.late = append(c.late, l)
 		if len(c.late) > maxLate {
 			c.late = slices.Delete(c.late, 0, maxLate/4)

@@ -155,6 +155,13 @@ func (c *Workload) count(what string) {
 	c.counts[what]++
 }
 
+// keyedWrites returns how many writes of a key with an Idempotency-Key have begun.
+func (c *Workload) keyedWrites(name string) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.idempotent[name]
+}
+
 // Counts tells how many operations there were, by what came of them.
 func (c *Workload) Counts() map[string]int {
 	c.mu.Lock()
