@@ -46,11 +46,11 @@ func (s *putShell) lookFirst(ctx context.Context) (res PutResult, done bool, err
 	}
 	if !req.HasContext && req.Write.Deleted && !known {
 		req.Write.Context, req.HasContext = got.Object.Answer(begin.UnixMilli(), false).Context, true
-		if got.Object.IsZero() && !req.Write.ID.Client {
+		// Under lww the tombstone is written in any case: it must win over a copy that nobody has heard.
+		known = !req.Write.ID.Client && !req.Write.LastWriteWins && allDeleted(got.Object)
+		if got.Object.IsZero() && !req.Write.ID.Client && !req.Write.LastWriteWins {
 			return PutResult{Coordinator: s.c.deps.Self, Acks: got.Acks, N: got.N}, true, nil
 		}
-		// Under lww, a copy that nobody has heard may be later than these tombstones.
-		known = !req.Write.ID.Client && !req.Write.LastWriteWins && allDeleted(got.Object)
 	}
 	if !known {
 		req.Write = req.Write.After(got.Object, begin.UnixMilli())
