@@ -39,10 +39,10 @@ type ListEntry struct {
 	Damaged bool         // the copy cannot be judged alone
 }
 
-// Local is this node's replica. Its methods are safe for concurrent use. Errors are, or wrap, ErrFull,
+// Store is this node's replica. Its methods are safe for concurrent use. Errors are, or wrap, ErrFull,
 // ErrOverloaded, ErrCorrupt, ErrUncertain, an error of vclock.Minter.Mint, or the context's; any of them but
 // ErrUncertain means that nothing was stored.
-type Local interface {
+type Store interface {
 	Get(replica.Key) (replica.Copy, error)
 	// Recent is Get if the copy is in memory, and does not block. Where known is its digest, or with digestOnly, the copy comes
 	// without its object.
@@ -65,7 +65,7 @@ type Local interface {
 	Gaps(p int, bucket string) (incomplete, behind bool)
 }
 
-// Hints keeps, durably, what this node took for other nodes while they were down. Errors are as with Local.
+// Hints keeps, durably, what this node took for other nodes while they were down. Errors are as with Store.
 type Hints interface {
 	// Put merges an object into the hint for the target.
 	Put(ctx context.Context, target ring.NodeID, k replica.Key, o vclock.Object, round uint64) (fsynced bool, err error)
@@ -90,7 +90,7 @@ type View interface {
 	Alive(ring.NodeID) bool
 }
 
-// Errors of a Local.
+// Errors of a Store.
 var (
 	// ErrFull: the disk is too full to store the write.
 	ErrFull = errors.New("the disk is full")
@@ -103,7 +103,7 @@ var (
 // Deps is the world that a coordinator works in.
 type Deps struct {
 	Self     ring.NodeID
-	Local    Local
+	Local    Store
 	Hints    Hints // nil: no fallback stands in for a primary that is down
 	Peers    peer.Caller
 	View     View

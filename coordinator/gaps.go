@@ -31,7 +31,7 @@ func (g *gaps) vouches(p int, alone bool) bool {
 }
 
 // note adds what is wrong with this node's copies of a bucket's partitions now.
-func (g *gaps) note(l Local, bucket string, partitions []int) {
+func (g *gaps) note(l Store, bucket string, partitions []int) {
 	for _, p := range partitions {
 		incomplete, behind := l.Gaps(p, bucket)
 		if incomplete {

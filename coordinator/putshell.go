@@ -229,7 +229,7 @@ func (s *putShell) mint(ctx context.Context) (PutResult, error) {
 	return res, err
 }
 
-// startMint hands the write to the local copy or, with a target, to its hint. The callbacks and abandon are those of Local.MintAsync.
+// startMint hands the write to the local copy or, with a target, to its hint. The callbacks and abandon are those of Store.MintAsync.
 func (s *putShell) startMint(ctx context.Context, target ring.NodeID, applied func(Applied), done func(Applied, error)) (abandon func() bool) {
 	switch local, u := target == (ring.NodeID{}), s.update; {
 	case local && u != nil:

@@ -13,12 +13,16 @@ const (
 	Quorum = -1 // more than half of them
 	All    = -2 // every one
 	AsW    = -3 // of DW: as many as W
+	// Local is a majority of the primaries in the asked node's region, or of all if a ring has none there.
+	Local = -4
+	// Each is a majority of the primaries in every region that has some.
+	Each = -5
 )
 
 // count is how many of n replicas a number or a word asks for. A number above n is n: a ring has no more to give.
 func count(k, n int) int {
 	switch k {
-	case Quorum:
+	case Quorum, Local, Each:
 		return n/2 + 1
 	case All:
 		return n

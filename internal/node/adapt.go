@@ -56,7 +56,7 @@ func storeError(err error) error {
 	return err
 }
 
-// Get implements coordinator.Local.
+// Get implements coordinator.Store.
 func (l local) Get(k replica.Key) (replica.Copy, error) {
 	if c, older := l.withheld(k); older {
 		return c, nil
@@ -67,7 +67,7 @@ func (l local) Get(k replica.Key) (replica.Copy, error) {
 	return copyOf(s, mark|l.mark(k)), storeError(err)
 }
 
-// Recent implements coordinator.Local.
+// Recent implements coordinator.Store.
 func (l local) Recent(k replica.Key, known vclock.Digest, digestOnly bool) (replica.Copy, bool) {
 	if c, older := l.withheld(k); older {
 		return c, true
@@ -84,7 +84,7 @@ func copyOf(s storage.Stored, mark replica.Mark) replica.Copy {
 	}
 }
 
-// MintAsync implements coordinator.Local.
+// MintAsync implements coordinator.Store.
 func (l local) MintAsync(
 	ctx context.Context, k replica.Key, w vclock.Write, applied func(coordinator.Applied), done func(coordinator.Applied, error),
 ) (abandon func() bool) {
@@ -100,7 +100,7 @@ func (l local) MintAsync(
 	})
 }
 
-// Merge implements coordinator.Local.
+// Merge implements coordinator.Store.
 func (l local) Merge(ctx context.Context, k replica.Key, o vclock.Object, how replica.MergeOptions) (bool, error) {
 	if err := l.gate.Writable(); err != nil {
 		return false, err
@@ -109,7 +109,7 @@ func (l local) Merge(ctx context.Context, k replica.Key, o vclock.Object, how re
 	return ack.Fsynced, storeError(err)
 }
 
-// MergeAsync implements coordinator.Local.
+// MergeAsync implements coordinator.Store.
 func (l local) MergeAsync(k replica.Key, o vclock.Object, how replica.MergeOptions, left time.Duration, done func(bool, error)) {
 	if err := l.gate.Writable(); err != nil {
 		done(false, err)
@@ -120,7 +120,7 @@ func (l local) MergeAsync(k replica.Key, o vclock.Object, how replica.MergeOptio
 	})
 }
 
-// List implements coordinator.Local.
+// List implements coordinator.Store.
 func (l local) List(ctx context.Context, q coordinator.ListQuery) ([]coordinator.ListEntry, bool, error) {
 	page, err := l.store.List(ctx, storage.ListRequest{
 		Partitions: q.Partitions, Bucket: q.Bucket, Prefix: q.Prefix, After: q.After, Limit: q.Limit,
@@ -138,7 +138,7 @@ func (l local) List(ctx context.Context, q coordinator.ListQuery) ([]coordinator
 	return out, page.More, nil
 }
 
-// Gaps implements coordinator.Local.
+// Gaps implements coordinator.Store.
 func (l local) Gaps(p int, bucket string) (incomplete, behind bool) {
 	whole := copyOf(storage.Stored{}, l.mark(replica.Key{Partition: p, Bucket: bucket}))
 	return whole.Incomplete, whole.Behind

@@ -10,7 +10,7 @@ import (
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// UpdateAsync implements coordinator.Local.
+// UpdateAsync implements coordinator.Store.
 func (l local) UpdateAsync(
 	ctx context.Context, k replica.Key, u replica.Update, applied func(coordinator.Applied), done func(coordinator.Applied, error),
 ) (abandon func() bool) {
