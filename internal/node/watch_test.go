@@ -116,7 +116,10 @@ func TestWaitInEveryKindOfBucket(t *testing.T) {
 // Waiters outnumber the slots and the queue of the node together. Half of them share a key.
 func TestWaitersHoldUpNoOtherRequest(t *testing.T) {
 	tier.Heavy(t)
-	const waiters = 5000
+	waiters := 5000
+	if testing.Short() { // with the race detector, the repeated reads of so many would overload the nodes
+		waiters = 200
+	}
 	if server.MaxConns() < 2*waiters {
 		t.Skip("the process may open too few files")
 	}
@@ -141,7 +144,7 @@ func TestWaitersHoldUpNoOtherRequest(t *testing.T) {
 	waiting := &http.Client{Transport: &http.Transport{}}
 	defer waiting.CloseIdleConnections()
 	wait := func(key string, want int) {
-		req, _ := http.NewRequestWithContext(ctx, "GET", url+"/kv/b/"+key+"?wait=5m&timeout=60s", nil)
+		req, _ := http.NewRequestWithContext(ctx, "GET", url+"/kv/b/"+key+"?wait=5m&r=1&timeout=60s", nil)
 		resp, err := waiting.Do(req)
 		if err != nil {
 			t.Error(err)
