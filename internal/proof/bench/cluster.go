@@ -215,6 +215,7 @@ var known = []struct {
 }{
 	{"dunlin", true, dunlin},
 	{"dunlin-os", true, func(ctx context.Context, s settings) (*server, error) { return dunlinWith(ctx, s, "os", nodes) }},
+	{"dunlin-earlier", false, dunlinEarlier},
 	{"dunlin-https", false, dunlinHTTPS},
 	{"dunlin-secret", false, dunlinSecret},
 	{"etcd", true, func(ctx context.Context, s settings) (*server, error) {

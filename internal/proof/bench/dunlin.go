@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"os"
@@ -20,6 +21,15 @@ const opTime = 20 * time.Second
 
 func dunlin(ctx context.Context, s settings) (*server, error) {
 	return dunlinWith(ctx, s, "fsync", nodes)
+}
+
+// dunlinEarlier is the same cluster with the program of an earlier release.
+func dunlinEarlier(ctx context.Context, s settings) (*server, error) {
+	if s.earlier == "" {
+		return nil, errors.New("name its program with --earlier")
+	}
+	s.dunlin = s.earlier
+	return dunlin(ctx, s)
 }
 
 // dunlinWith is a number of nodes with w=2; reads are r=2 and r=1.

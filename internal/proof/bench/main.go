@@ -41,6 +41,7 @@ type settings struct {
 	only        string
 	bin         string
 	dunlin      string
+	earlier     string
 	data        string
 	out         string
 	write       string
@@ -92,6 +93,7 @@ func parse(args []string, w io.Writer) (settings, error) {
 	f.StringVar(&s.only, "servers", "", "comma list of servers, e.g. dunlin,etcd; default: all that are installed")
 	f.StringVar(&s.bin, "bin", "", "directory with the programs of the other servers, before the PATH")
 	f.StringVar(&s.dunlin, "dunlin", "", "the dunlin program; default: built from this repository")
+	f.StringVar(&s.earlier, "earlier", "", "the dunlin program of an earlier release, to compare with")
 	f.StringVar(&s.data, "data", "", "directory for the servers' data; default: a temporary one, removed in the end")
 	f.StringVar(&s.out, "out", "", "write all measurements to this file as JSON")
 	f.StringVar(&s.write, "write", "", "put the tables between the marks of this Markdown file")
