@@ -14,7 +14,7 @@ const maxListed = 1 << 22
 // A member is passed over once it holds this part of its fair share, in hundredths, rounded down.
 const loadLimit = 110
 
-// New computes the ring of a layout for n replicas, 1..MaxN. It fails, with an error that wraps ErrInvalid,
+// New computes the ring of a layout for n replicas in each region, 1..MaxN. It fails, with an error that wraps ErrInvalid,
 // only if the layout is not valid or n is out of range. It takes about 20 ms of CPU for 1024 partitions and 64
 // members, and time in proportion to their product.
 func New(l Layout, n int) (*Ring, error) {
@@ -24,16 +24,41 @@ func New(l Layout, n int) (*Ring, error) {
 	if n < 1 || n > MaxN {
 		return nil, invalid("n", "%d, want 1 to %d", n, MaxN)
 	}
+	if err := l.checkCopies("n", n); err != nil {
+		return nil, err
+	}
 	l.Members = sorted(l.Members)
-	n = min(n, len(l.Members))
-	r := &Ring{layout: l, n: n, depth: min(len(l.Members), maxListed/l.Partitions), ns: []int{n}}
+	r := newRing(l, n)
+	if l.HasRegions() {
+		r.interleave(n)
+	} else {
+		r.place()
+	}
+	return r, nil
+}
+
+// newRing returns the ring of a valid layout with sorted members, without its walks.
+func newRing(l Layout, n int) *Ring {
+	r := &Ring{
+		layout: l, depth: min(len(l.Members), maxListed/l.Partitions), ns: []int{l.Copies(n)},
+		number: numbers(l.Members), regions: l.HoldingRegions(),
+	}
+	for _, region := range r.regions {
+		r.n = max(r.n, min(n, len(l.MembersIn(region))))
+	}
 	for i, b := range l.Buckets {
 		if r.group == nil {
 			r.group = make(map[string]int, len(l.Buckets))
 		}
 		r.group[b.Bucket] = i + 1
-		r.ns = append(r.ns, min(b.N, len(l.Members)))
+		r.ns = append(r.ns, l.Copies(b.N))
 	}
+	return r
+}
+
+// place computes the walks of a ring without regions.
+func (r *Ring) place() {
+	l, n := r.layout, r.n
 	if len(l.Primaries) == 0 {
 		l.Primaries = l.firstTable()
 	}
@@ -46,7 +71,6 @@ func New(l Layout, n int) (*Ring, error) {
 			r.lists = append(r.lists, l.Members[i].ID)
 		}
 	}
-	return r, nil
 }
 
 // firstTable returns the primaries of a valid layout that carries none: as the hash has them, then evened.

@@ -13,10 +13,13 @@ type Change struct {
 	Leave   []NodeID          // members that hand over what they hold, and may come back
 	Remove  []NodeID          // members, or former ones, that never come back: they leave and are recorded in Removed
 	Replace map[NodeID]Member // by the old member's id: a new one that takes over exactly its slots
-	Update  []Member          // members whose weight or zone changes; id and name are the present ones
+	Update  []Member          // members whose weight or zone changes; id, name and region are the present ones
 	BucketN map[string]int    // replicas of buckets; 0 means the layout's N again
 	Strong  []string          // buckets that become strong
 	Lineage [16]byte          // random: a majority is given up; zero: none is
+
+	AddRegion  string // a region with members that begins to hold copies
+	DropRegion string // a region that ends holding copies; its members stay. A region also ends with its last member
 }
 
 // Next returns the layout of the next epoch: the present one with a change made, valid, with the primaries assigned
@@ -49,19 +52,26 @@ func (l Layout) Next(c Change) (Layout, error) {
 		}
 	}
 	slices.SortFunc(next.Removed, NodeID.Compare)
+	if err := next.changeRegions(l, c); err != nil {
+		return Layout{}, err
+	}
 	next.Primaries = nil
-	if len(c.Join)+len(c.Replace)+len(c.Update) == 0 && len(next.Members) == len(l.Members) {
+	if len(c.Join)+len(c.Replace)+len(c.Update) == 0 && len(next.Members) == len(l.Members) && c.AddRegion+c.DropRegion == "" {
 		next.Primaries = slices.Clone(l.Primaries)
 		return next, next.Validate()
 	}
 	if err := next.Validate(); err != nil {
 		return Layout{}, err
 	}
-	next.assign(l, e)
+	if l.HasRegions() || next.HasRegions() {
+		next.assignRegions(l, c, e)
+	} else {
+		next.assign(l, e)
+	}
 	return next, nil
 }
 
-// Back returns the layout of the epoch after l, with the members, the primaries and the buckets' numbers of replicas of
+// Back returns the layout of the epoch after l, with the members, the regions, the primaries and the buckets' numbers of replicas of
 // an older layout of the same cluster: l's change is taken back, and what it moved goes where it was. Removed ids,
 // lineages and strong buckets are l's, and so is which buckets have partitions of their own. Errors wrap ErrInvalid and name the field.
 func (l Layout) Back(to Layout) (Layout, error) {
@@ -81,6 +91,7 @@ func (l Layout) Back(to Layout) (Layout, error) {
 	next := l
 	next.Epoch++
 	next.Members = sorted(to.Members)
+	next.Regions = slices.Clone(to.Regions)
 	next.Primaries = slices.Clone(to.Primaries)
 	next.Buckets = slices.Clone(l.Buckets)
 	for i := range next.Buckets {
@@ -155,6 +166,9 @@ func (e *edit) apply(l Layout, c Change) error {
 		if err := e.goes(fmt.Sprintf("Replace[%s]", id), id); err != nil {
 			return err
 		}
+		if old, _ := l.Member(id); old.RegionName() != c.Replace[id].RegionName() {
+			return invalid(fmt.Sprintf("Replace[%s].Region", id), "%q, but %s is in region %q", c.Replace[id].RegionName(), old.Name, old.RegionName())
+		}
 		e.successor[id] = c.Replace[id].ID
 	}
 	for i, m := range c.Update {
@@ -223,6 +237,9 @@ func (e *edit) update(field string, m Member) error {
 	}
 	if m.Name != old.Name {
 		return invalid(field+".Name", "%q, but a member keeps its name, %q", m.Name, old.Name)
+	}
+	if m.RegionName() != old.RegionName() {
+		return invalid(field+".Region", "%q, but a member keeps its region, %q", m.RegionName(), old.RegionName())
 	}
 	e.now[m.ID] = m
 	return nil

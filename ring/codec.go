@@ -14,12 +14,14 @@ const (
 	layoutV2 = 2 // and the table of primaries and Removed
 	layoutV3 = 3 // and Buckets and Lineages, for which version 2 has empty places
 	layoutV4 = 4 // and Strong
+	layoutV5 = 5 // and the regions of members, and Regions
 )
 
 const (
 	layoutV1Fields = 7
 	layoutV2Fields = 11
 	layoutV4Fields = 12
+	layoutV5Fields = 14
 	memberFields   = 4
 	bucketNFields  = 2
 )
@@ -30,6 +32,8 @@ const MaxLayout = 3 << 19
 // version is the lowest that can say what is set.
 func (l Layout) version() uint64 {
 	switch {
+	case l.HasRegions():
+		return layoutV5
 	case len(l.Strong) > 0:
 		return layoutV4
 	case len(l.Buckets) > 0 || len(l.Lineages) > 0:
@@ -47,8 +51,10 @@ func layoutFields(version uint64) int {
 		return layoutV1Fields
 	case layoutV2, layoutV3:
 		return layoutV2Fields
+	case layoutV4:
+		return layoutV4Fields
 	}
-	return layoutV4Fields
+	return layoutV5Fields
 }
 
 // Encode returns the canonical encoding of a valid layout: two layouts that differ only in the order of members, or
@@ -82,7 +88,43 @@ func (l Layout) Encode() []byte {
 			e.String(bucket)
 		}
 	}
+	if version >= layoutV5 {
+		l.encodeRegions(e, members)
+	}
 	return e.Copy()
+}
+
+// encodeRegions writes the region of each member, and then the regions that hold copies, all by their names.
+func (l Layout) encodeRegions(e *wire.Encoder, members []Member) {
+	e.Array(len(members))
+	for _, m := range members {
+		e.String(m.RegionName())
+	}
+	regions := l.HoldingRegions()
+	e.Array(len(regions))
+	for _, region := range regions {
+		e.String(region)
+	}
+}
+
+// decodeRegions reads what encodeRegions wrote, and refuses another spelling of the same.
+func (l *Layout) decodeRegions(d *wire.Decoder) {
+	d.ArrayOf(len(l.Members))
+	for i := range l.Members {
+		switch region := d.String(MaxRegionName); region {
+		case "":
+			d.Fail("a member without a region")
+		case DefaultRegion:
+		default:
+			l.Members[i].Region = region
+		}
+	}
+	for n := d.Array(MaxPrimaries); n > 0 && d.Err() == nil; n-- {
+		l.Regions = append(l.Regions, d.String(MaxRegionName))
+	}
+	if len(l.Regions) == 0 {
+		d.Fail("no region that holds copies")
+	}
 }
 
 // encodeV2 writes the fields that version 1 does not have. The table is one byte a slot: the place of the member in the list.
@@ -123,7 +165,7 @@ func DecodeLayout(b []byte) (Layout, error) {
 	version := d.Uint()
 	switch {
 	case d.Err() != nil:
-	case version < layoutV1 || version > layoutV4:
+	case version < layoutV1 || version > layoutV5:
 		d.Fail("unknown layout version")
 	case fields != layoutFields(version):
 		d.Fail("a layout with another number of fields than its version has")
@@ -141,6 +183,9 @@ func DecodeLayout(b []byte) (Layout, error) {
 		for n := d.Array(MaxStrong); n > 0 && d.Err() == nil; n-- {
 			l.Strong = append(l.Strong, d.String(MaxBucketName))
 		}
+	}
+	if version >= layoutV5 {
+		l.decodeRegions(d)
 	}
 	if d.Err() == nil && version != l.version() {
 		d.Fail("a layout of a version of which it has nothing")

@@ -3,6 +3,7 @@ package ring
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -17,6 +18,8 @@ type Epochs struct {
 	settled uint64
 	removed []NodeID
 	reading int // index in rings
+
+	regional bool // the members are in more than one region
 }
 
 // NewEpochs makes a snapshot of rings, at least one, of one cluster, oldest first. Settled is the newest epoch that
@@ -36,7 +39,7 @@ func NewEpochs(rings []*Ring, settled uint64, removed []NodeID) (*Epochs, error)
 	for i, r := range rings {
 		rings[i] = r.numberedAs(newest) // one number for a key, whichever ring is asked
 	}
-	return &Epochs{rings: rings, settled: settled, removed: slices.Clone(removed)}, nil
+	return &Epochs{rings: rings, settled: settled, removed: slices.Clone(removed), regional: spanRegions(rings)}, nil
 }
 
 // Base is the oldest live ring: reads and coordination go by it.
@@ -140,21 +143,21 @@ func (e *Epochs) Filling(id NodeID) []int {
 	return out
 }
 
-// Narrowed reports whether id keeps partition p although it has fewer primaries in the newest epoch than in an older one.
+// Narrowed reports whether id keeps partition p although it has fewer primaries in the newest epoch than in an older one,
+// in any region.
 // Nobody gains it then who would be filled from all of the old owners, and what was acknowledged by those alone who lose
 // it is theirs alone: whoever keeps it has to take over what each of them holds.
 func (e *Epochs) Narrowed(p int, id NodeID) bool {
 	if !e.Changing() || !e.Newest().IsPrimary(p, id) || !e.Base().IsPrimary(p, id) {
 		return false
 	}
-	n := e.Newest().NOf(p)
-	return slices.ContainsFunc(e.rings, func(r *Ring) bool { return r.NOf(p) > n })
+	return slices.ContainsFunc(e.rings, func(r *Ring) bool { return e.Newest().narrowerThan(r, p) })
 }
 
 // Member finds a member of any live epoch, the newest first.
 func (e *Epochs) Member(id NodeID) (Member, bool) {
 	for _, r := range slices.Backward(e.rings) {
-		if m, ok := r.Layout().Member(id); ok {
+		if m, ok := r.Member(id); ok {
 			return m, true
 		}
 	}
@@ -167,15 +170,13 @@ func (e *Epochs) Members() []Member {
 	if len(e.rings) == 1 {
 		return e.Base().Members()
 	}
-	var all []Member
-	for _, r := range slices.Backward(e.rings) {
+	all := make(map[NodeID]Member, len(e.Newest().Members()))
+	for _, r := range e.rings {
 		for _, m := range r.Members() {
-			if !slices.ContainsFunc(all, func(o Member) bool { return o.ID == m.ID }) {
-				all = append(all, m)
-			}
+			all[m.ID] = m
 		}
 	}
-	return sorted(all)
+	return sorted(slices.Collect(maps.Values(all)))
 }
 
 // Removed reports whether a member of an older epoch is stopped for good: nobody waits for it.

@@ -32,6 +32,7 @@ type Member struct {
 	Name   string // unique in the layout
 	Zone   string // failure domain; may be empty (see DESIGN.md, zones)
 	Weight int    // share relative to the other members, 1..MaxWeight
+	Region string // empty for DefaultRegion; never changes (see DESIGN.md, regions)
 }
 
 // BucketN is the number of replicas of one bucket.
@@ -47,10 +48,10 @@ type Layout struct {
 	Cluster    string // name, for people
 	ClusterID  [16]byte
 	Partitions int // Q, a power of two, fixed for the life of the cluster
-	N          int // default number of replicas of a key, 1..MaxN; may exceed the number of members
+	N          int // default number of replicas of a key in each region, 1..MaxN; may exceed the number of members
 	Members    []Member
 
-	// Primaries holds the primaries of all partitions one after the other, min(N, members) of each, ascending by id. It
+	// Primaries holds the primaries of all partitions one after the other, Copies(N) of each, ascending by id. It
 	// is empty in a first layout, where a hash assigns them, and kept by Next from then on: see DESIGN.md.
 	Primaries []NodeID
 	// Buckets are those that have, or once had, another number of replicas than N, in the order in which they got it. A
@@ -64,6 +65,9 @@ type Layout struct {
 	Removed []NodeID
 	// Strong names the buckets whose keys are linearizable, in ascending order. No later layout takes a name out.
 	Strong []string
+	// Regions names the regions that hold copies, in ascending order. Each has a member. Empty means the regions of all
+	// members: use HoldingRegions to read it.
+	Regions []string
 }
 
 // Validate returns nil, or an error that wraps ErrInvalid and names the field.
@@ -86,10 +90,13 @@ func (l Layout) Validate() error {
 	if err := checkMembers(l.Members); err != nil {
 		return err
 	}
-	if err := l.checkPrimaries(); err != nil {
+	if err := l.checkBuckets(); err != nil {
 		return err
 	}
-	if err := l.checkBuckets(); err != nil {
+	if err := l.checkRegions(); err != nil {
+		return err
+	}
+	if err := l.checkPrimaries(); err != nil {
 		return err
 	}
 	if err := l.checkStrong(); err != nil {
@@ -107,7 +114,7 @@ func (l Layout) Validate() error {
 }
 
 // width returns the number of primaries of each partition in a table.
-func (l Layout) width() int { return min(l.N, len(l.Members)) }
+func (l Layout) width() int { return l.Copies(l.N) }
 
 // checkPrimaries does not ask for distinct zones: what was once agreed on stays readable, whatever the rules of a
 // later release are.
@@ -128,7 +135,7 @@ func (l Layout) checkPrimaries() error {
 			return invalid(fmt.Sprintf("Primaries[%d]", at), "%s is not above the one before it", id)
 		}
 	}
-	return nil
+	return l.checkRegionalTable(number)
 }
 
 // numbers returns the place of each member by id.
@@ -221,6 +228,12 @@ func checkMembers(members []Member) error {
 				return err
 			}
 		}
+		if len(m.Region) > MaxRegionName {
+			return invalid(field+"Region", "%d bytes, at most %d", len(m.Region), MaxRegionName)
+		}
+		if err := checkName(field+"Region", m.RegionName()); err != nil {
+			return err
+		}
 		if m.Weight < 1 || m.Weight > MaxWeight {
 			return invalid(field+"Weight", "%d, want 1 to %d", m.Weight, MaxWeight)
 		}
@@ -258,7 +271,7 @@ func (l Layout) Member(id NodeID) (Member, bool) {
 	return Member{}, false
 }
 
-// NFor returns the number of replicas that keys of a bucket have, if there are as many members.
+// NFor returns the number of replicas that keys of a bucket have in each region, if there are as many members.
 func (l Layout) NFor(bucket string) int {
 	for _, b := range l.Buckets {
 		if b.Bucket == bucket {

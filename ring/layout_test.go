@@ -263,7 +263,7 @@ func TestDecodeLayoutRefuses(t *testing.T) {
 		if _, err := DecodeLayout(append(good[:len(good):len(good)], 0)); !errors.Is(err, wire.ErrMalformed) {
 			t.Errorf("a byte left over: %v", err)
 		}
-		for _, version := range []byte{0, layoutV1, layoutV2, layoutV3, layoutV4, layoutV4 + 1} {
+		for _, version := range []byte{0, layoutV1, layoutV2, layoutV3, layoutV4, layoutV5, layoutV5 + 1} {
 			if version == good[1] {
 				continue
 			}

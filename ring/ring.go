@@ -6,28 +6,33 @@ import "slices"
 // use. The slices that its methods return belong to it and must not be written to, except Owned's.
 type Ring struct {
 	layout Layout   // members sorted by id
-	n      int      // effective: min(asked, members)
+	n      int      // effective: min(asked, members of the largest region)
 	depth  int      // length of each walk
 	lists  []NodeID // the walks of all slices, one after the other
 	// ns are the replicas of the partitions of each group: of those that all other buckets share, and of each bucket
 	// that has its own. group gives its place.
 	ns    []int
 	group map[string]int
+
+	number  map[NodeID]int // the place of each member in layout.Members
+	regions []string       // those that hold copies, sorted
+	parts   []*Ring        // their rings, without fallbacks; nil if no member names a region
 }
 
 // Layout returns the layout that the ring was computed from, with members sorted by id.
 func (r *Ring) Layout() Layout { return r.layout }
 
 // N returns the number of primaries of each partition but those of buckets that have an n of their own: what New was
-// asked for, or the number of members if that is less.
+// asked for, or the number of members if that is less. With regions it counts for each region, and the members are those
+// of the largest one that holds copies.
 func (r *Ring) N() int { return r.n }
 
-// NOf returns the number of primaries of partition p.
+// NOf returns the number of primaries of partition p, in all regions together.
 func (r *Ring) NOf(p int) int {
 	if g := p / r.layout.Partitions; g < len(r.ns) {
 		return r.ns[g]
 	}
-	return r.n // a bucket that later layouts give an n of its own
+	return r.ns[0] // a bucket that later layouts give an n of its own
 }
 
 // Q returns the number of slices of the hash space.
@@ -50,6 +55,15 @@ func (r *Ring) Epoch() uint64 { return r.layout.Epoch }
 
 // Members returns the members sorted by id, shared and read-only.
 func (r *Ring) Members() []Member { return r.layout.Members }
+
+// Member finds a member by id, in constant time.
+func (r *Ring) Member(id NodeID) (Member, bool) {
+	i, ok := r.number[id]
+	if !ok {
+		return Member{}, false
+	}
+	return r.layout.Members[i], true
+}
 
 // Partition returns the partition of a key. It allocates nothing.
 func (r *Ring) Partition(bucket, key string) int {
@@ -104,7 +118,7 @@ func (r *Ring) numberedAs(later *Ring) *Ring {
 	c := *r
 	c.group = later.group
 	for range len(later.ns) - len(r.ns) {
-		c.ns = append(c.ns[:len(c.ns):len(c.ns)], r.n)
+		c.ns = append(c.ns[:len(c.ns):len(c.ns)], r.ns[0])
 	}
 	return &c
 }
