@@ -91,6 +91,8 @@ type Deps struct {
 	CatchUp func(ctx context.Context, p int, round uint64) error
 	// Load is what clients ask of this node now; nil: nothing. It is asked often, and does not block.
 	Load func() Load
+	// Hints are the targets for which this node holds hints; nil: none.
+	Hints func() []replica.HintTarget
 	// Progress is called when an exchange while members change has ended: Unfilled may have become shorter. It must not
 	// block; nil: nobody wants to know.
 	Progress func()
@@ -110,6 +112,9 @@ func (d *Deps) fill() error {
 	if d.Load == nil {
 		d.Load = func() Load { return Load{} }
 	}
+	if d.Hints == nil {
+		d.Hints = func() []replica.HintTarget { return nil }
+	}
 	if d.Rand == nil {
 		d.Rand = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	}
@@ -125,7 +130,7 @@ type Options struct {
 	RetryAfter time.Duration
 	// BytesPerSecond bounds what this node's exchanges move, those of its peers with it included. Default 16 MiB.
 	BytesPerSecond int
-	// AtOnce is how many exchanges this node runs at once, repair included; never two with one peer. Default 2.
+	// AtOnce is how many exchanges this node runs at once with each region, repair included; never two with one peer. Default 2.
 	AtOnce int
 	// CallTimeout bounds each call. Default 10 s.
 	CallTimeout time.Duration

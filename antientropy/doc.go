@@ -18,6 +18,7 @@
 //   - A partition that this node gains is whole only after such exchanges with all others that held it in an older
 //     epoch, begun after the newest epoch had settled, from copies that are neither damaged nor being filled (fill.go).
 //   - A damaged record becomes whole only by the merge of what every other primary holds (see heal.go).
+//   - Another region holds every write that this node has held for longer than the lag that it reports (see lag.go).
 //
 // Goroutines: the scheduler, one for each exchange that runs or waits for its turn (at most one a peer), the healer,
 // the scrub, and the repair. Close stops and waits for all of them. Handlers run in their caller's goroutines.

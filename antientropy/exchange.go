@@ -2,6 +2,7 @@ package antientropy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -61,20 +62,25 @@ type part struct {
 
 // exchange is one Merkle session, begun by this node. It belongs to one goroutine.
 type exchange struct {
-	s    *Syncer
-	e    *ring.Epochs
-	peer ring.NodeID
-	only []int // sorted; nil: all shared partitions
-	full bool  // compare the key lists of all, whatever the sums say
-	ends time.Time
+	s     *Syncer
+	e     *ring.Epochs
+	peer  ring.NodeID
+	far   bool // the peer is in another region
+	size  sizes
+	only  []int // sorted; nil: all shared partitions
+	full  bool  // compare the key lists of all, whatever the sums say
+	began time.Time
+	ends  time.Time
 	// moment is that of its beginning: the roots that it compares have every earlier change.
 	moment uint64
 
 	moved    Moved
 	notReady int
-	later    int  // partitions that another exchange fills just now
-	claimed  bool // it has kept some from others
-	refused  bool // one side could not store something that it lacks
+	later    int          // partitions that another exchange fills just now
+	claimed  bool         // it has kept some from others
+	refused  bool         // one side could not store something that it lacks
+	timedOut bool         // a call after the roots got no answer in time
+	withheld map[int]bool // partitions of which the peer did not get everything
 	doubtful []int
 	parts    map[int]*part
 	wants    []want
@@ -86,7 +92,7 @@ type exchange struct {
 // run returns nil when everything shared was compared and the differences were moved; errTurnOver when time was up
 // before. Keys that could not be moved count in moved.Left and are no error.
 func (x *exchange) run(ctx context.Context) error {
-	x.parts = make(map[int]*part)
+	x.parts, x.withheld = make(map[int]*part), make(map[int]bool)
 	if err := x.s.numberedAs(x.e); err != nil {
 		return err
 	}
@@ -120,7 +126,7 @@ func (x *exchange) run(ctx context.Context) error {
 	if err := x.inChunks(ctx, whole, bulkPartitions, x.bringWhole); err != nil {
 		return err
 	}
-	return x.inChunks(ctx, append(some, x.doubtful...), chunkPartitions, x.bring)
+	return x.inChunks(ctx, append(some, x.doubtful...), x.size.partitions, x.bring)
 }
 
 // inChunks calls bring for some partitions at a time, until the turn is over. Those that another exchange fills just
@@ -201,6 +207,8 @@ func (x *exchange) sort(ctx context.Context, asked []int, flags []byte) (differ 
 		case flags[i]&rootNotReady != 0:
 			x.notReady++
 			delete(x.parts, p)
+		case flags[i]&rootDiffers != 0 && x.waitsForNear(pt):
+			x.later++
 		case x.full || pt.verify || flags[i]&rootDiffers != 0:
 			differ = append(differ, p)
 		default:
@@ -352,7 +360,7 @@ func (x *exchange) walk(ctx context.Context, spans []span) error {
 			}
 			spans, own, same = spans[1:], nil, true
 		}
-		if len(x.wants)+len(x.unread)+len(x.gives) >= flushKeys {
+		if len(x.wants)+len(x.unread)+len(x.gives) >= x.size.gathered {
 			if err := x.flush(ctx); err != nil {
 				return err
 			}
@@ -438,6 +446,7 @@ func (p *part) stillDiffers(mine, theirs *[replica.Leaves]replica.Sum) bool {
 
 // finish notes that this node holds whatever the peer held of a partition when the exchange came to it.
 func (x *exchange) finish(ctx context.Context, pt *part) {
+	x.noteDelivered(pt)
 	if pt.missed || !pt.marked && !pt.want || x.s.numberedAs(x.e) != nil {
 		return
 	}
@@ -455,6 +464,7 @@ func (x *exchange) epoch() uint64 { return x.e.Newest().Epoch() }
 // call sends one message within the budget.
 func (x *exchange) call(ctx context.Context, endpoint string, body []byte) ([]byte, error) {
 	reply, err := x.s.call(ctx, x.peer, endpoint, body)
+	x.timedOut = x.timedOut || endpoint != EndpointRoots && errors.Is(err, context.DeadlineExceeded)
 	x.moved.BytesOut += int64(len(body))
 	x.moved.BytesIn += int64(len(reply))
 	return reply, err

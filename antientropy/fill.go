@@ -64,6 +64,14 @@ func (f *fillTracker) finished(x *exchange, pt *part) {
 	f.done[pt.id][x.peer] = fillCount{x.epoch(), pt.since}
 }
 
+// wasCopied reports whether some source's copy of the partition was brought over since its marking.
+func (f *fillTracker) wasCopied(pt *part) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	at, ok := f.copied[pt.id]
+	return ok && at == pt.since
+}
+
 // counts reports whether the partition needs no more exchange with the peer.
 func (f *fillTracker) counts(x *exchange, pt *part) bool {
 	return f.isWhole(x.e, pt.id) || f.complete(x.e, pt.id, []ring.NodeID{x.peer}, pt.since)

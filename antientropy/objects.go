@@ -80,7 +80,9 @@ func (x *exchange) flush(ctx context.Context) error {
 	if behind, err = x.push(ctx, behind, listed, true); err != nil {
 		return err
 	}
-	x.moved.Left += int64(len(behind))
+	for _, k := range behind {
+		x.withhold(k.Partition)
+	}
 	return nil
 }
 
@@ -89,7 +91,7 @@ func (x *exchange) flush(ctx context.Context) error {
 func (x *exchange) fetch(ctx context.Context, wants []want, again bool) (stale []want, err error) {
 	for len(wants) > 0 {
 		// The peer answers fewer objects if they are large or if it has clients, so the requests grow only with its answers.
-		asked := wants[:min(len(wants), max(fetchKeys, 2*x.fetched), x.s.courtesy.objects())]
+		asked := wants[:min(len(wants), max(x.size.objects, min(2*x.fetched, x.s.courtesy.objects())))]
 		m := objectsRequest{epoch: x.epoch(), kind: objectsFetch, limit: x.s.opt.batchBytes()}
 		for i := range asked {
 			m.fetch = append(m.fetch, replica.Cursor{Bucket: asked[i].key.Bucket, Key: asked[i].key.Key})
@@ -202,10 +204,10 @@ func (x *exchange) push(ctx context.Context, keys []replica.Key, listed map[repl
 		}
 		weight := weigh(&got.Object)
 		if weight > x.s.opt.MaxObject { // the peer fetches it
-			x.moved.Left++
+			x.withhold(k.Partition)
 			continue
 		}
-		if len(batch) == fetchKeys || len(batch) > 0 && size+weight > x.s.opt.batchBytes() {
+		if len(batch) == x.size.objects || len(batch) > 0 && size+weight > x.s.opt.batchBytes() {
 			if err := send(); err != nil {
 				return nil, err
 			}
@@ -244,7 +246,7 @@ func (x *exchange) give(ctx context.Context, keys []replica.Key, batch []named, 
 			}
 			stale = append(stale, keys[i])
 		default:
-			x.moved.Left++
+			x.withhold(keys[i].Partition)
 			refused++
 			x.refused = true
 		}

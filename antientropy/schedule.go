@@ -25,19 +25,22 @@ const (
 type peerState struct {
 	id   ring.NodeID
 	busy chan struct{} // held by the exchange that runs
+	// congested: the last exchange timed out after its roots were answered, so the next one uses small messages. Guarded by busy.
+	congested bool
 
 	// guarded by Syncer.mu
-	due     time.Time
-	heard   time.Time // when the peer last sent a request of an exchange
-	running bool      // runs, or waits for its turn
-	fills   bool      // this node is to be filled with something from the peer
-	later   bool      // the last exchange left partitions that another peer's filled
-	kicked  bool      // while running
-	alive   bool
-	since   time.Time // when alive changed
-	whole   bool      // an exchange that this node began since then has compared all that both hold
-	missed  bool      // it went down, or is new, since this node's start, so that it may lack writes
-	last    *PeerStatus
+	due      time.Time
+	heard    time.Time // when the peer last sent a request of an exchange
+	running  bool      // runs, or waits for its turn
+	fills    bool      // this node is to be filled with something from the peer
+	later    bool      // the last exchange left partitions that another peer's filled
+	kicked   bool      // while running
+	alive    bool
+	since    time.Time // when alive changed
+	whole    bool      // an exchange that this node began since then has compared all that both hold
+	missed   bool      // it went down, or is new, since this node's start, so that it may lack writes
+	compared uint64    // the newest epoch of the last exchange that looked at all shared partitions
+	last     *PeerStatus
 }
 
 // peer returns the state of a peer, which it makes when it is new.
@@ -110,12 +113,16 @@ func (s *Syncer) scheduleLoop() {
 	for {
 		pause := lookEvery
 		if e := s.deps.View.Epochs(); e != nil {
+			newReading := known != nil && known.Reading().Epoch() != e.Reading().Epoch()
 			if e != known {
 				known, peers = e, s.peersOf(e)
 				s.share(peers)
 				s.retire(e)
 				s.hastenFill(e)
 				marksDue = time.Time{}
+			}
+			if s.delivered.takeStale() || newReading {
+				s.kickFar(e, peers)
 			}
 			if now := time.Now(); !now.Before(marksDue) {
 				s.watchMarks(s.ctx, e)
@@ -236,6 +243,9 @@ func (s *Syncer) runScheduled(st *peerState) {
 	}
 	st.running, st.later = false, err == nil && x.later > 0
 	st.whole = st.whole || err == nil && x.notReady+x.later == 0 && !x.refused && !began.Before(st.since)
+	if err == nil && x.notReady+x.later == 0 {
+		st.compared = x.epoch()
+	}
 	if x.claimed {
 		s.hastenLater(st, now)
 	}

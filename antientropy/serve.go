@@ -15,7 +15,7 @@ import (
 const (
 	// keysBytes bounds the key lists of one answer.
 	keysBytes = 1 << 20
-	// listKeys is how many keys one answer lists at most. To list a key costs nearly as much as to read its object.
+	// listKeys is how many keys one piece of work lists at most. To list a key costs nearly as much as to read its object.
 	listKeys = 512
 	// longestWait is how long a request for objects may wait for the budget before it is refused.
 	longestWait = 3 * time.Second
@@ -170,40 +170,75 @@ func (s *Syncer) serveKeys(ctx context.Context, from ring.NodeID, body []byte) (
 	if err != nil {
 		return nil, err
 	}
-	done, err := s.courtesy.turn(ctx)
-	if err != nil {
-		return nil, err
+	limit := listKeys
+	if s.isFar(e, from) {
+		limit = maxEntries
 	}
-	defer done()
-	var reply keysReply
-	entries, size := listKeys, 0
 	for _, sp := range m.spans {
 		if !s.shares(e, sp.partition, from) {
 			return nil, errNotOurs
 		}
-		if entries == 0 || size >= keysBytes {
-			break
+	}
+	l := listing{spans: m.spans}
+	for began := time.Now(); ; {
+		if err := s.listPiece(ctx, &l); err != nil {
+			return nil, err
 		}
-		q := KeyQuery{Partition: sp.partition, Leaf: sp.leaf, After: sp.after, Limit: entries}
-		got, more, err := s.deps.Local.Keys(ctx, q)
+		if l.ended() || l.entries >= limit || time.Since(began) >= answerWithin {
+			return l.reply.encode(), s.stillAs(e)
+		}
+	}
+}
+
+// listing is an answer of key lists that is being made.
+type listing struct {
+	spans   []span // what is left to list
+	reply   keysReply
+	entries int
+	size    int // bytes
+}
+
+func (l *listing) ended() bool { return len(l.spans) == 0 || l.size >= keysBytes }
+
+// add appends keys of the first span. more: the span has further keys.
+func (l *listing) add(got []replica.KeyEntry, more bool) {
+	if n := len(l.reply.lists); n == 0 || !l.reply.lists[n-1].more {
+		l.reply.lists = append(l.reply.lists, list{})
+	}
+	last := &l.reply.lists[len(l.reply.lists)-1]
+	last.entries, last.more = append(last.entries, got...), more
+	l.entries += len(got)
+	if !more {
+		l.spans = l.spans[1:]
+	} else if n := len(got); n > 0 {
+		l.spans[0].after = replica.Cursor{Bucket: got[n-1].Bucket, Key: got[n-1].Key}
+	}
+}
+
+// listPiece adds up to listKeys keys to a listing, as one piece of work.
+func (s *Syncer) listPiece(ctx context.Context, l *listing) error {
+	done, err := s.courtesy.turn(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	for end := min(l.entries+listKeys, maxEntries); l.entries < end && !l.ended(); {
+		sp := l.spans[0]
+		got, more, err := s.deps.Local.Keys(ctx, KeyQuery{Partition: sp.partition, Leaf: sp.leaf, After: sp.after, Limit: end - l.entries})
 		if err != nil {
-			return nil, storeFailed(err)
+			return storeFailed(err)
 		}
 		for i := range got {
 			s.noteDamage(sp.partition, &got[i])
-			size += len(got[i].Key) + len(got[i].Bucket) + 24
-			if size >= keysBytes && i+1 < len(got) {
+			l.size += len(got[i].Key) + len(got[i].Bucket) + 24
+			if l.size >= keysBytes && i+1 < len(got) {
 				got, more = got[:i+1], true
 				break
 			}
 		}
-		entries -= len(got)
-		reply.lists = append(reply.lists, list{got, more})
-		if more {
-			break
-		}
+		l.add(got, more)
 	}
-	return reply.encode(), s.stillAs(e)
+	return nil
 }
 
 func (s *Syncer) serveObjects(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
@@ -237,24 +272,45 @@ func (s *Syncer) afford(ctx context.Context) error {
 }
 
 func (s *Syncer) serveFetch(ctx context.Context, e *ring.Epochs, from ring.NodeID, m objectsRequest) ([]byte, error) {
+	f := fetching{objectsRequest: m}
+	for began := time.Now(); ; {
+		if err := s.readPiece(ctx, e, from, &f); err != nil {
+			return nil, err
+		}
+		if f.full || len(f.reply.found) == len(m.fetch) || !s.isFar(e, from) || time.Since(began) >= answerWithin {
+			return f.reply.encode(), s.stillAs(e)
+		}
+	}
+}
+
+// fetching is an answer of objects that is being made.
+type fetching struct {
+	objectsRequest
+	reply fetchReply
+	size  int  // bytes
+	full  bool // the next object would exceed the limit
+}
+
+// readPiece adds objects to an answer, as one piece of work.
+func (s *Syncer) readPiece(ctx context.Context, e *ring.Epochs, from ring.NodeID, m *fetching) error {
 	done, err := s.courtesy.turn(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer done()
-	var reply fetchReply
-	size := 0
-	for i, c := range m.fetch[:min(len(m.fetch), s.courtesy.objects())] {
+	first := len(m.reply.found)
+	for i, end := first, min(len(m.fetch), first+s.courtesy.objects()); i < end; i++ {
+		c := m.fetch[i]
 		k := replica.Key{Partition: e.Partition(c.Bucket, c.Key), Bucket: c.Bucket, Key: c.Key}
 		if !s.shares(e, k.Partition, from) {
-			return nil, errNotOurs
+			return errNotOurs
 		}
 		if len(m.rounds) > 0 { // in an earlier round the sender would have to refuse it
 			s.catchUp(ctx, k.Partition, s.deps.Local.Round(k.Partition), m.rounds[i])
 		}
 		got, err := s.deps.Local.Get(k)
 		if err != nil {
-			return nil, storeFailed(err)
+			return storeFailed(err)
 		}
 		f := found{state: foundObject, round: got.Round, object: got.Object}
 		weight := weigh(&f.object)
@@ -267,13 +323,13 @@ func (s *Syncer) serveFetch(ctx context.Context, e *ring.Epochs, from ring.NodeI
 			f = found{state: foundTooLarge, round: got.Round}
 		}
 		// One object alone may exceed the limit, but none is added to others beyond it.
-		if len(reply.found) > 0 && size+weight > m.limit {
+		if m.full = i > 0 && m.size+weight > m.limit; m.full {
 			break
 		}
-		size += weight
-		reply.found = append(reply.found, f)
+		m.size += weight
+		m.reply.found = append(m.reply.found, f)
 	}
-	return reply.encode(), s.stillAs(e)
+	return nil
 }
 
 func (s *Syncer) servePush(ctx context.Context, e *ring.Epochs, from ring.NodeID, push []named) ([]byte, error) {
@@ -305,23 +361,25 @@ func (s *Syncer) servePush(ctx context.Context, e *ring.Epochs, from ring.NodeID
 	return reply.encode(), nil
 }
 
-// mergeAll merges the objects of a message into the local store, all at once, so that a store that commits in groups can,
-// and returns one error for each.
+// mergeAll merges the objects of a message into the local store, and returns one error for each. The objects of one piece of
+// work are merged all at once, so that a store that commits in groups can.
 func (s *Syncer) mergeAll(ctx context.Context, e *ring.Epochs, objects []named) ([]error, error) {
-	done, err := s.courtesy.turn(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
 	errs := make([]error, len(objects))
-	var wg sync.WaitGroup
-	for i := range objects {
-		wg.Go(func() {
-			n := &objects[i]
-			k := replica.Key{Partition: e.Partition(n.bucket, n.key), Bucket: n.bucket, Key: n.key}
-			errs[i] = s.deps.Local.Merge(ctx, k, n.object, replica.MergeOptions{Round: n.round})
-		})
+	for i := 0; i < len(objects); {
+		done, err := s.courtesy.turn(ctx)
+		if err != nil {
+			return nil, err
+		}
+		var wg sync.WaitGroup
+		for end := min(len(objects), i+s.courtesy.objects()); i < end; i++ {
+			n, result := &objects[i], &errs[i]
+			wg.Go(func() {
+				k := replica.Key{Partition: e.Partition(n.bucket, n.key), Bucket: n.bucket, Key: n.key}
+				*result = s.deps.Local.Merge(ctx, k, n.object, replica.MergeOptions{Round: n.round})
+			})
+		}
+		wg.Wait()
+		done()
 	}
-	wg.Wait()
 	return errs, nil
 }

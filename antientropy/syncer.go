@@ -11,19 +11,19 @@ import (
 
 // Syncer keeps this node's partitions the same as its peers'. Its methods are safe for concurrent use.
 type Syncer struct {
-	deps     Deps
-	opt      Options
-	log      *slog.Logger
-	metrics  *metrics
-	pace     *pacer
-	courtesy *clientPriority
-	began    time.Time
-	marks    *tracker
-	fills    *fillTracker
-	heals    *healQueue
-	repairs  *repairs
-	agreed   agreements
-	slots    chan struct{} // one for each exchange that may run at once
+	deps      Deps
+	opt       Options
+	log       *slog.Logger
+	metrics   *metrics
+	pace      *pacer
+	courtesy  *clientPriority
+	began     time.Time
+	marks     *tracker
+	fills     *fillTracker
+	heals     *healQueue
+	repairs   *repairs
+	agreed    agreements
+	delivered deliveries
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -35,8 +35,9 @@ type Syncer struct {
 	// mu guards what follows. No lock is held across a call, a wait or a method of deps.
 	mu        sync.Mutex
 	peers     map[ring.NodeID]*peerState
-	sharing   []ring.NodeID     // peers that share a partition with this node; nil: the scheduler has not looked yet
-	recounted map[int]time.Time // when exchanges last had a partition recounted
+	places    map[string]chan struct{} // by far region, "" for the own: one for each exchange that may run at once
+	sharing   []ring.NodeID            // peers that share a partition with this node; nil: the scheduler has not looked yet
+	recounted map[int]time.Time        // when exchanges last had a partition recounted
 	marked    int
 	notReady  int
 	scrub     ScrubStatus
@@ -53,8 +54,11 @@ func New(deps Deps, opt Options) (*Syncer, error) {
 	s := &Syncer{
 		deps: deps, opt: opt, log: deps.Log, metrics: newMetrics(deps.Registry), began: time.Now(),
 		pace: &pacer{perSecond: opt.BytesPerSecond}, courtesy: newClientPriority(deps.Load), marks: newTracker(), fills: newFillTracker(), heals: newHealQueue(), repairs: newRepairs(),
-		slots: make(chan struct{}, opt.AtOnce), wake: make(chan struct{}, 1),
+		places: make(map[string]chan struct{}), wake: make(chan struct{}, 1),
 		seenMarks: make(map[int]uint64), peers: make(map[ring.NodeID]*peerState), recounted: make(map[int]time.Time),
+	}
+	if deps.Registry != nil {
+		deps.Registry.MustRegister(lagCollector{s})
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil
@@ -102,17 +106,22 @@ func (s *Syncer) exchange(ctx context.Context, st *peerState, only []int, full b
 	if e == nil {
 		return nil, ErrNoLayout
 	}
-	x := &exchange{s: s, e: e, peer: st.id, only: only, full: full, ends: time.Now().Add(s.opt.Turn)}
+	x := &exchange{s: s, e: e, peer: st.id, far: s.isFar(e, st.id), size: smallMessages, only: only, full: full, began: time.Now()}
+	x.ends = x.began.Add(s.opt.Turn)
+	if x.far && !st.congested {
+		x.size = largeMessages
+	}
 	defer s.fills.release(x)
-	began := time.Now()
 	err = x.run(ctx)
-	s.metrics.done(x, resultOf(x, err), time.Since(began))
+	st.congested = x.timedOut
+	s.metrics.done(x, resultOf(x, err), time.Since(x.began))
 	return x, err
 }
 
 // turn waits until no other exchange runs with the peer and one of the places is free.
 func (s *Syncer) turn(ctx context.Context, st *peerState) (release func(), err error) {
-	for i, c := range []chan struct{}{st.busy, s.slots} {
+	places := s.placesFor(st.id)
+	for i, c := range []chan struct{}{st.busy, places} {
 		select {
 		case c <- struct{}{}:
 		case <-ctx.Done():
@@ -122,7 +131,7 @@ func (s *Syncer) turn(ctx context.Context, st *peerState) (release func(), err e
 			return nil, ctx.Err()
 		}
 	}
-	return func() { <-s.slots; <-st.busy }, nil
+	return func() { <-places; <-st.busy }, nil
 }
 
 // The results of an exchange, as metrics and Status name them.

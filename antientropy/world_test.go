@@ -56,7 +56,8 @@ type testNode struct {
 	progress atomic.Int64 // exchanges while members changed
 	s        *Syncer
 
-	epochs *ring.Epochs // under world.mu; nil: the world's ring alone
+	epochs *ring.Epochs         // under world.mu; nil: the world's ring alone
+	hints  []replica.HintTarget // under world.mu
 }
 
 type worldOptions struct {
@@ -64,6 +65,7 @@ type worldOptions struct {
 	members              int // of the first layout; 0: all nodes
 	opt                  Options
 	strong               []string // buckets
+	regions              []string // of the nodes, by index
 	idle                 bool     // start nothing in the background
 }
 
@@ -80,6 +82,9 @@ func newWorld(t testing.TB, o worldOptions) *world {
 		id := ring.NodeID{byte(i + 1)}
 		if o.members == 0 || i < o.members {
 			l.Members = append(l.Members, ring.Member{ID: id, Name: fmt.Sprintf("n%d", i), Weight: 1})
+			if o.regions != nil {
+				l.Members[i].Region = o.regions[i]
+			}
 		}
 		w.nodes = append(w.nodes, &testNode{w: w, index: i, id: id, store: newMemStore(id, o.partitions)})
 	}
@@ -115,7 +120,7 @@ func (w *world) close() {
 func (n *testNode) boot(seed uint64, o Options) {
 	s, err := New(Deps{
 		Self: n.id, Local: n.store, Peers: n, View: n, Rand: rand.New(rand.NewPCG(1, seed)), CatchUp: n.store.catchUp, Load: n.load.now,
-		Progress: func() { n.progress.Add(1) },
+		Progress: func() { n.progress.Add(1) }, Hints: n.hintTargets,
 	}, o)
 	if err != nil {
 		n.w.t.Fatal(err)
@@ -130,6 +135,12 @@ func (n *testNode) syncer() *Syncer {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
 	return n.s
+}
+
+func (n *testNode) hintTargets() []replica.HintTarget {
+	n.w.mu.Lock()
+	defer n.w.mu.Unlock()
+	return n.hints
 }
 
 func (n *testNode) Epochs() *ring.Epochs {

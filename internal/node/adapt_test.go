@@ -75,7 +75,7 @@ func TestADirectoryOutOfServiceTakesNothing(t *testing.T) {
 	if _, err := hints(l).Put(t.Context(), ring.NodeID{1}, k, o, 0); !errors.Is(err, coordinator.ErrCorrupt) {
 		t.Errorf("a hint for another node: %v", err)
 	}
-	if err := (receiver{ownCopy: ownCopy{l.store}, gate: l.gate}).Merge(t.Context(), k, o, replica.MergeOptions{}); !errors.Is(err, coordinator.ErrCorrupt) {
+	if err := (receiver{ownCopy: ownCopy{l.store}, gate: l.gate, hinted: func(int) {}}).Merge(t.Context(), k, o, replica.MergeOptions{}); !errors.Is(err, coordinator.ErrCorrupt) {
 		t.Errorf("a hint for this node: %v", err)
 	}
 }

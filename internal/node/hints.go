@@ -104,6 +104,7 @@ type receiver struct {
 	epochs func() *ring.Epochs
 	self   ring.NodeID
 	gate   *lifecycle.Gate
+	hinted func(partition int) // called after each merge
 }
 
 // Merge implements hinted.Receiver.
@@ -111,6 +112,7 @@ func (r receiver) Merge(ctx context.Context, k replica.Key, o vclock.Object, opt
 	if err := r.gate.Writable(); err != nil {
 		return err
 	}
+	defer r.hinted(k.Partition)
 	return r.ownCopy.Merge(ctx, k, o, opt)
 }
 

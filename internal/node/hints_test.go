@@ -45,7 +45,7 @@ func TestBehindIsAlsoWhatLeftThePartition(t *testing.T) {
 		t.Fatal(err)
 	}
 	for what, e := range map[string]*ring.Epochs{"preparing": epochsOf(l), "changing": epochsOf(l, next), "through": epochsOf(next)} {
-		r := receiver{ownCopy{store}, func() *ring.Epochs { return e }, self, &lifecycle.Gate{}}
+		r := receiver{ownCopy{store}, func() *ring.Epochs { return e }, self, &lifecycle.Gate{}, func(int) {}}
 		for p := range 8 {
 			want := []int{p}
 			if e.Holds(8+p, self) {
@@ -92,7 +92,7 @@ func TestBehindWhileABucketIsNumbered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := receiver{ownCopy{store}, func() *ring.Epochs { return e }, self, &lifecycle.Gate{}}
+	r := receiver{ownCopy{store}, func() *ring.Epochs { return e }, self, &lifecycle.Gate{}, func(int) {}}
 	hold.Store(true)
 	done := make(chan error, 2)
 	go func() { done <- store.Number(t.Context(), []string{"x"}) }()

@@ -362,7 +362,7 @@ func (n *Node) joinProtocols() (err error) {
 	n.onStop(n.coordinator.Close)
 	n.joinStrong(now)
 	n.handoff, err = hinted.New(hinted.Deps{
-		Self: n.self(), Store: hintQueue{n.store}, Receiver: receiver{ownCopy{n.store}, n.cluster.Epochs, n.self(), n.gate},
+		Self: n.self(), Store: hintQueue{n.store}, Receiver: receiver{ownCopy{n.store}, n.cluster.Epochs, n.self(), n.gate, func(p int) { n.syncer.Hinted(p) }},
 		Peers: n.gate.CallIfCurrent(n.transport), View: n.cluster, Log: n.log, Registry: n.registry,
 		CatchUp: n.life.CatchUp,
 	}, hinted.Options{})
@@ -373,6 +373,7 @@ func (n *Node) joinProtocols() (err error) {
 		Self: n.self(), Local: ownCopy{n.store}, Peers: n.gate.CallIfCurrent(n.transport), View: n.cluster, Log: n.log, Registry: n.registry,
 		CatchUp:  n.life.CatchUp,
 		Progress: n.cluster.Look,
+		Hints:    n.store.HintTargets,
 		Load: func() antientropy.Load {
 			under, begun := n.coordinator.Load()
 			strongUnder, strongBegun := n.strong.Load()
