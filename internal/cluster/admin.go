@@ -54,7 +54,7 @@ func (c *Cluster) Apply(ctx context.Context, req epochs.Request) (ring.Layout, e
 
 // planner returns a Planner that sees other nodes as this node does.
 func (c *Cluster) planner() epochs.Planner {
-	p := epochs.Planner{Self: c.cfg.Self, Name: c.cfg.Name, Alive: c.Alive, Votes: c.votes, Newcomer: c.newcomer}
+	p := epochs.Planner{Self: c.cfg.Self, Name: c.cfg.Name, Alive: c.Alive, Votes: c.can(CapStrong), Regions: c.can(CapRegions), Newcomer: c.newcomer}
 	_, _ = rand.Read(p.Lineage[:]) // never fails
 	return p
 }
@@ -70,7 +70,7 @@ func (c *Cluster) newcomer(name string) (*epochs.Newcomer, error) {
 	if p == nil {
 		return nil, nil
 	}
-	n := &epochs.Newcomer{ID: p.ID, Zone: p.Zone, Weight: p.Weight}
+	n := &epochs.Newcomer{ID: p.ID, Region: p.meta.Region, Zone: p.Zone, Weight: p.Weight}
 	if b := c.bodies[p.ID]; b != nil {
 		n.Partitions = b.Partitions
 	}

@@ -26,10 +26,12 @@ const (
 	CapPackedContexts
 	// CapStrong: the program reads layouts with strong buckets, and the node syncs its writes, so it may vote on their keys.
 	CapStrong
+	// CapRegions: the program reads layouts with regions, and knows the quorums local and each.
+	CapRegions
 )
 
 // AllCapabilities are those of this program.
-const AllCapabilities = CapRetries | CapBucketSessions | CapReadWhere | CapHoldRemovals | CapTypes | CapPackedContexts | CapStrong
+const AllCapabilities = CapRetries | CapBucketSessions | CapReadWhere | CapHoldRemovals | CapTypes | CapPackedContexts | CapStrong | CapRegions
 
 // commonCapabilities is what all members of a snapshot can do.
 type commonCapabilities struct {
@@ -67,12 +69,14 @@ func (c *Cluster) Lacking(want Capabilities) (out []ring.NodeID) {
 	return out
 }
 
-// votes reports whether a node, which need not be a member, is known to have CapStrong.
-func (c *Cluster) votes(id ring.NodeID) bool {
-	seen := c.accepted.latest()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.capabilitiesOf(id, seen)&CapStrong != 0
+// can returns a function that reports whether a node, which need not be a member, is known to have a capability.
+func (c *Cluster) can(want Capabilities) func(ring.NodeID) bool {
+	return func(id ring.NodeID) bool {
+		seen := c.accepted.latest()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return c.capabilitiesOf(id, seen)&want == want
+	}
 }
 
 // compareCapabilities finds anew what all members can do.

@@ -169,13 +169,16 @@ func New(cfg Config) (*Cluster, error) {
 	if err := c.load(); err != nil {
 		return nil, err
 	}
+	if err := c.checkRegion(); err != nil {
+		return nil, err
+	}
 	for _, id := range c.starts {
 		c.ancestry[id] = true
 	}
 	c.warnDifferences()
 	c.setHello()
 	if n := len(c.metaNow().encode()); n > metaMax {
-		return nil, fmt.Errorf("name, zone and advertised addresses make %d bytes of gossip metadata, at most %d: shorten them", n, metaMax)
+		return nil, fmt.Errorf("name, region, zone and advertised addresses make %d bytes of gossip metadata, at most %d: shorten them", n, metaMax)
 	}
 	return c, nil
 }
@@ -420,8 +423,8 @@ func (c *Cluster) metaNow() *meta {
 func (c *Cluster) metaLocked() meta {
 	m := meta{
 		Start: c.start, Name: c.cfg.Name, HTTPAddr: c.cfg.HTTPAddr, RPCAddr: c.cfg.RPCAddr,
-		Zone: c.cfg.Zone, Weight: c.cfg.Weight, Founding: c.founding,
-		Capabilities: c.ownCapabilities(),
+		Zone: c.cfg.Zone, Weight: c.cfg.Weight, Founding: foundingIn(c.founding, c.cfg.region()),
+		Capabilities: c.ownCapabilities(), Region: c.cfg.region(),
 	}
 	if c.vote != nil {
 		m.Vote = c.vote.hash()

@@ -56,6 +56,7 @@ type Config struct {
 	Cluster string
 	Secret  string   // of what this node says; empty: gossip is neither encrypted nor authenticated
 	Accept  []string // more secrets that other nodes may use; an empty one admits nodes without a secret
+	Region  string   // empty: the default region, which a node joins only if a member is in it
 	Zone    string
 	Weight  int
 
@@ -154,7 +155,7 @@ func (c *Config) validate() error {
 }
 
 func (c *Config) self() ring.Member {
-	return ring.Member{ID: c.Self, Name: c.Name, Zone: c.Zone, Weight: c.Weight}
+	return ring.Member{ID: c.Self, Name: c.Name, Zone: c.Zone, Weight: c.Weight, Region: c.region()}
 }
 
 // listed returns the names in the seeds list, sorted, and whether this node's own is one of them.

@@ -97,7 +97,7 @@ func (c *Cluster) decide() decision {
 	switch {
 	case c.layout != nil:
 		c.checkFork()
-		return decision{}
+		return decision{fatal: c.checkRegion()} // the node may have asked to join under another setting
 	case c.vote != nil:
 		return c.countVotes()
 	default:
@@ -156,10 +156,10 @@ func (c *Cluster) considerVote(now time.Time) decision {
 			differ = append(differ, problem)
 		case p == nil:
 			missing = append(missing, name)
-		case p.meta.Founding != c.founding:
+		case !c.foundsAlike(p):
 			differ = append(differ, c.difference(p))
 		default:
-			founders = append(founders, ring.Member{ID: p.ID, Name: p.Name, Zone: p.Zone, Weight: p.Weight})
+			founders = append(founders, ring.Member{ID: p.ID, Name: p.Name, Zone: p.Zone, Weight: p.Weight, Region: p.meta.Region})
 		}
 	}
 	differ = append(differ, c.unlisted()...)
@@ -170,6 +170,10 @@ func (c *Cluster) considerVote(now time.Time) decision {
 	v := newVote(&c.cfg, founders)
 	if err := v.layout().Validate(); err != nil {
 		c.wait = fmt.Sprintf("the founders make no valid layout: %v", err)
+		return decision{}
+	}
+	if why := c.regionsHoldUp(v.layout()); why != "" {
+		c.wait = why
 		return decision{}
 	}
 	// A vote is for ever. One that cannot win, because a founder has voted for something else, is not cast:
@@ -252,7 +256,7 @@ func (c *Cluster) liveNamed(name string) (found *remote, problem string) {
 // lists: they will never agree, so saying it early helps.
 func (c *Cluster) unlisted() (out []string) {
 	for _, p := range c.peers {
-		if !p.alive || p.meta.Founding == c.founding || slices.Contains(c.listed, p.Name) {
+		if !p.alive || c.foundsAlike(p) || slices.Contains(c.listed, p.Name) {
 			continue
 		}
 		if b := c.bodies[p.ID]; b == nil {
@@ -326,6 +330,8 @@ func memberDifference(theirs *voteBody, m ring.Member) []string {
 	switch {
 	case o.ID != m.ID:
 		return []string{fmt.Sprintf("founder %s has id %s there, %s here (its directory was wiped)", m.Name, o.ID, m.ID)}
+	case o.Region != m.Region:
+		return []string{fmt.Sprintf("founder %s has region %q there, %q here", m.Name, o.RegionName(), m.RegionName())}
 	case o.Zone != m.Zone:
 		return []string{fmt.Sprintf("founder %s has zone %q there, %q here", m.Name, o.Zone, m.Zone)}
 	case o.Weight != m.Weight:

@@ -168,6 +168,9 @@ func (c *Cluster) admit(l ring.Layout, live []ring.Layout, joins []joinRequest) 
 		case !j.replace:
 			return ring.Layout{}, fmt.Errorf("%q is the name of member %s, which does not answer: bring that member back with its directory, or, if its disk is lost for good, run `dunlin replace %s` or start this node with --replace", j.member.Name, old.ID, j.member.Name)
 		default:
+			if err := epochs.SameRegion(old, j.member); err != nil {
+				return ring.Layout{}, err
+			}
 			if j.member.Zone == "" {
 				j.member.Zone = old.Zone
 			}
@@ -183,6 +186,9 @@ func (c *Cluster) admit(l ring.Layout, live []ring.Layout, joins []joinRequest) 
 	}
 	next, err := l.Next(change)
 	if err != nil {
+		return ring.Layout{}, err
+	}
+	if err := c.planner().KnowRegions(live, next); err != nil {
 		return ring.Layout{}, err
 	}
 	return next, epochs.KeepsStrong(live, next)
@@ -326,10 +332,7 @@ func (c *Cluster) joiner(ctx context.Context) {
 		if l == nil || c.peersRPC == nil || withdrawn {
 			continue
 		}
-		if l.Partitions != c.cfg.Partitions {
-			c.mu.Lock()
-			c.joining = fmt.Sprintf("the cluster has %d partitions, and this node is set to %d: start it with --partitions %d", l.Partitions, c.cfg.Partitions, l.Partitions)
-			c.mu.Unlock()
+		if !c.fits(*l) {
 			continue
 		}
 		if err := c.setAsked(joinAsked); err != nil {
@@ -356,6 +359,20 @@ func (c *Cluster) joiner(ctx context.Context) {
 		c.joining = said
 		c.mu.Unlock()
 	}
+}
+
+// fits reports whether this node's settings let it join l. If not, Ready says why.
+func (c *Cluster) fits(l ring.Layout) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	why := c.regionsHoldUp(l)
+	if l.Partitions != c.cfg.Partitions {
+		why = fmt.Sprintf("the cluster has %d partitions, and this node is set to %d: start it with --partitions %d", l.Partitions, c.cfg.Partitions, l.Partitions)
+	}
+	if why != "" {
+		c.joining = why
+	}
+	return why == ""
 }
 
 // mayJoin returns the layout of a cluster that this node is to join; nil: it is not.

@@ -28,6 +28,7 @@ type MemberStatus struct {
 	HTTPAddr   string
 	RPCAddr    string
 	GossipAddr string
+	Region     string // empty for the default region
 	Zone       string
 	Weight     int
 	State      string
@@ -45,7 +46,7 @@ func (c *Cluster) Members() []MemberStatus {
 	for _, l := range c.state.Layouts {
 		for _, m := range l.Members {
 			names[m.Name] = true
-			byID[m.ID] = MemberStatus{ID: m.ID, Name: m.Name, Zone: m.Zone, Weight: m.Weight, State: c.stateLocked(m.ID)}
+			byID[m.ID] = MemberStatus{ID: m.ID, Name: m.Name, Region: m.Region, Zone: m.Zone, Weight: m.Weight, State: c.stateLocked(m.ID)}
 		}
 	}
 	for id, p := range c.peers {
@@ -54,7 +55,7 @@ func (c *Cluster) Members() []MemberStatus {
 			if !p.heard {
 				continue // a stranger of an earlier start
 			}
-			s = MemberStatus{ID: id, Name: p.Name, Zone: p.Zone, Weight: p.Weight, State: StateWaiting}
+			s = MemberStatus{ID: id, Name: p.Name, Region: p.meta.Region, Zone: p.Zone, Weight: p.Weight, State: StateWaiting}
 			switch {
 			case p.meta.Epoch > 0:
 				s.State = StateLeft
@@ -92,7 +93,7 @@ func (c *Cluster) stateLocked(id ring.NodeID) string {
 
 func (c *Cluster) selfStatus(s MemberStatus) MemberStatus {
 	if s.State == "" {
-		s = MemberStatus{ID: c.cfg.Self, Name: c.cfg.Name, Zone: c.cfg.Zone, Weight: c.cfg.Weight, State: StateWaiting}
+		s = MemberStatus{ID: c.cfg.Self, Name: c.cfg.Name, Region: c.cfg.region(), Zone: c.cfg.Zone, Weight: c.cfg.Weight, State: StateWaiting}
 	}
 	s.HTTPAddr, s.RPCAddr, s.GossipAddr = c.cfg.HTTPAddr, c.cfg.RPCAddr, c.gossipAddr
 	s.Alive, s.Epoch, s.Since = true, c.published.Epoch, c.started

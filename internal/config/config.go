@@ -32,6 +32,7 @@ type Config struct {
 	SecretFile       string `name:"secret-file" env:"DUNLIN_SECRET_FILE" kind:"path" placeholder:"FILE" group:"Cluster" help:"File with the secret; a newline at its end does not count."`
 	SecretAccept     string `name:"secret-accept" env:"DUNLIN_SECRET_ACCEPT" kind:"secret" group:"Cluster" help:"A second secret that other nodes may use, while the secret is being changed; none = also nodes without a secret."`
 	SecretAcceptFile string `name:"secret-accept-file" env:"DUNLIN_SECRET_ACCEPT_FILE" kind:"path" placeholder:"FILE" group:"Cluster" help:"File with that second secret."`
+	Region           string `name:"region" env:"DUNLIN_REGION" group:"Cluster" help:"Region, e.g. a data centre. Each region holds N replicas of every key, and requests wait only for their own region. It stays the same for the life of the data directory."`
 	Zone             string `name:"zone" env:"DUNLIN_ZONE" group:"Cluster" help:"Failure zone, e.g. a rack. Replicas of one key are spread over distinct zones first."`
 	Replace          bool   `name:"replace" env:"DUNLIN_REPLACE" group:"Cluster" help:"Take the place of the member that has this name and does not answer, because its disk is lost for good. Only a node with an empty directory does."`
 	Weight           int    `name:"weight" env:"DUNLIN_WEIGHT" default:"1" group:"Cluster" help:"Share of the data relative to other nodes, 1..100."`
@@ -39,7 +40,7 @@ type Config struct {
 	LeaveOnStop  bool          `name:"leave-on-stop" env:"DUNLIN_LEAVE_ON_STOP" group:"Cluster" help:"On SIGTERM or SIGINT leave the cluster before ending: hand over what this node holds. A second signal ends at once. Only nodes above N do; the exit code is 0 only if the node has left."`
 	LeaveTimeout time.Duration `name:"leave-timeout" env:"DUNLIN_LEAVE_TIMEOUT" default:"10m" placeholder:"DURATION" group:"Cluster" help:"How long --leave-on-stop may take; then the node ends as the member that it is."`
 
-	N          int    `name:"n" env:"DUNLIN_N" default:"3" group:"Replication" help:"Replicas of each key."`
+	N          int    `name:"n" env:"DUNLIN_N" default:"3" group:"Replication" help:"Replicas of each key, in each region."`
 	R          Quorum `name:"r" env:"DUNLIN_R" default:"quorum" placeholder:"1..N|one|quorum|all" group:"Replication" help:"Replicas that a read waits for, unless the bucket or the request says otherwise."`
 	W          Quorum `name:"w" env:"DUNLIN_W" default:"quorum" placeholder:"1..N|one|quorum|all" group:"Replication" help:"Replicas that a write waits for, unless the bucket or the request says otherwise."`
 	Partitions int    `name:"partitions" env:"DUNLIN_PARTITIONS" default:"1024" group:"Replication" help:"Slices of the hash space, a power of two. Fixed when the cluster is founded."`
@@ -89,15 +90,16 @@ const (
 
 // Limits that Validate enforces.
 const (
-	MaxMaxValue   = 8 * MiB
-	MaxTimeout    = 60 * time.Second
-	maxCache      = TiB
-	maxN          = 15
-	maxPartitions = 1 << 16
-	maxLeave      = 24 * time.Hour
-	maxWeight     = 100
-	maxInFlight   = 1 << 20
-	maxNameLength = 64
+	MaxMaxValue     = 8 * MiB
+	MaxTimeout      = 60 * time.Second
+	maxCache        = TiB
+	maxN            = 15
+	maxPartitions   = 1 << 16
+	maxLeave        = 24 * time.Hour
+	maxWeight       = 100
+	maxInFlight     = 1 << 20
+	maxNameLength   = 64
+	maxRegionLength = 32
 )
 
 // Hostname is the default of Name: the host's name, or "node" where the system

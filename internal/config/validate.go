@@ -77,6 +77,7 @@ func (c Config) Validate() error {
 		{"advertise", checkAdvertise(c.Advertise)},
 		{"seeds", checkSeeds(c.Seeds)},
 		{"cluster", checkName(c.Cluster)},
+		{"region", checkRegion(c.Region)},
 		{"zone", checkZone(c.Zone)},
 		{"weight", checkRange(c.Weight, 1, maxWeight)},
 		{"leave-timeout", checkLeave(c.LeaveTimeout)},
@@ -125,6 +126,13 @@ func checkZone(s string) error {
 		return nil
 	}
 	return checkName(s)
+}
+
+func checkRegion(s string) error {
+	if checkZone(s) != nil || len(s) > maxRegionLength {
+		return fmt.Errorf("%q is no name of a region; use 1 to %d of A-Z a-z 0-9 . _ -", s, maxRegionLength)
+	}
+	return nil
 }
 
 func checkCache(s Size) error {

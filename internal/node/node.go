@@ -269,7 +269,7 @@ func (n *Node) loadCluster(ctx context.Context) error {
 	}
 	cc := cluster.Config{
 		Self: n.self(), Name: n.cfg.Name, Cluster: n.cfg.Cluster, Secret: n.cfg.Secret, Accept: n.cfg.AcceptedSecrets(), Zone: n.cfg.Zone,
-		Weight: n.cfg.Weight, N: n.cfg.N, Partitions: n.cfg.Partitions,
+		Region: n.cfg.Region, Weight: n.cfg.Weight, N: n.cfg.N, Partitions: n.cfg.Partitions,
 		HTTPAddr: n.addressForClients(host, ip), RPCAddr: rpcAddr(host, n.cfg.RPC),
 		GossipBind: n.cfg.Gossip, AdvertiseIP: ip, Replace: n.cfg.Replace, MayVote: n.gate.Ready,
 		Prepare: n.life.Prepare, Incomplete: n.life.Incomplete, HandedOver: n.life.HandedOver,

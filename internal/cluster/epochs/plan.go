@@ -17,6 +17,8 @@ type Planner struct {
 	Alive func(ring.NodeID) bool
 	// Votes reports whether a node is known to be able to vote on the keys of strong buckets.
 	Votes func(ring.NodeID) bool
+	// Regions reports whether a node is known to read layouts with regions.
+	Regions func(ring.NodeID) bool
 	// Newcomer returns the live node with the given name, or nil. An error says why the name is ambiguous.
 	Newcomer func(name string) (*Newcomer, error)
 	// Lineage is the id that a forced removal gets. It must be random.
@@ -26,6 +28,7 @@ type Planner struct {
 // Newcomer is a node that waits to replace the member whose name it has.
 type Newcomer struct {
 	ID         ring.NodeID
+	Region     string
 	Zone       string
 	Weight     int
 	Partitions int // its setting; 0: not known yet
@@ -34,37 +37,31 @@ type Newcomer struct {
 // Next returns the layout that follows the live ones, which are given oldest first. Errors wrap ErrRequest or ring.ErrInvalid.
 func (p Planner) Next(req Request, live []ring.Layout) (ring.Layout, error) {
 	newest := live[len(live)-1]
-	if req.Action == ActionCancel {
+	switch req.Action {
+	case ActionCancel:
 		return p.cancel(newest, live)
-	}
-	if req.Action == ActionJoin {
+	case ActionJoin:
 		return planJoin(req, newest)
-	}
-	if req.Action == ActionBucket {
+	case ActionBucket:
 		return p.bucket(req, live)
+	case ActionAddRegion, ActionDropRegion:
+		return changeRegion(req, newest)
+	case ActionRemove:
+		if req.Force {
+			return p.Force(strings.Split(req.Node, ","), live)
+		}
+		return p.remove(strings.Split(req.Node, ","), live)
 	}
-	if req.Action == ActionRemove && req.Force {
-		return p.Force(strings.Split(req.Node, ","), live)
-	}
-	m, known := Find(live[len(live)-1:], req.Node)
-	if !known && (req.Action == ActionRemove || req.Action == ActionReplace) { // a leaving member may be lost, too
-		m, known = Find(live, req.Node)
-		known = known && !newest.IsRemoved(m.ID)
-	}
-	if !known {
-		return ring.Layout{}, Refuse("no member is called %q; the members are %s", req.Node, strings.Join(memberNames(newest), ", "))
+	m, err := named(live, req.Node, req.Action == ActionReplace)
+	if err != nil {
+		return ring.Layout{}, err
 	}
 	switch req.Action {
 	case ActionLeave:
 		if !p.Alive(m.ID) {
 			return ring.Layout{}, Refuse("%s does not answer, so it cannot hand over what it holds: start it, or remove it if it is lost for good", m.Name)
 		}
-		return newest.Next(ring.Change{Leave: []ring.NodeID{m.ID}})
-	case ActionRemove:
-		if p.Alive(m.ID) {
-			return ring.Layout{}, Refuse("%s answers: stop it first, or let it leave", m.Name)
-		}
-		return newest.Next(ring.Change{Remove: []ring.NodeID{m.ID}})
+		return without(live[len(live)-1:], ring.Change{Leave: []ring.NodeID{m.ID}})
 	case ActionReplace:
 		return p.replace(m, newest, live)
 	case ActionUpdate:
@@ -77,6 +74,38 @@ func (p Planner) Next(req Request, live []ring.Layout) (ring.Layout, error) {
 		return newest.Next(ring.Change{Update: []ring.Member{m}})
 	}
 	return ring.Layout{}, Refuse("unknown action %q", req.Action)
+}
+
+// named finds a member of the newest layout by name or id. With lost it also finds one that leaves, which may be lost, too.
+func named(live []ring.Layout, node string, lost bool) (ring.Member, error) {
+	newest := live[len(live)-1]
+	m, known := Find(live[len(live)-1:], node)
+	if !known && lost {
+		m, known = Find(live, node)
+		known = known && !newest.IsRemoved(m.ID)
+	}
+	if !known {
+		return m, Refuse("no member is called %q; the members are %s", node, strings.Join(memberNames(newest), ", "))
+	}
+	return m, nil
+}
+
+// remove gives up members in one change, so that no data moves to one of them.
+func (p Planner) remove(names []string, live []ring.Layout) (ring.Layout, error) {
+	var lost []ring.NodeID
+	for _, name := range names {
+		m, err := named(live, name, true)
+		switch {
+		case err != nil:
+			return ring.Layout{}, err
+		case p.Alive(m.ID):
+			return ring.Layout{}, Refuse("%s answers: stop it first, or let it leave", m.Name)
+		case slices.Contains(lost, m.ID):
+			return ring.Layout{}, Refuse("%s is named twice", m.Name)
+		}
+		lost = append(lost, m.ID)
+	}
+	return without(live, ring.Change{Remove: lost})
 }
 
 // cancel returns to the oldest live layout. A leaving member cannot cancel its own leave. It may have missed the end of the
@@ -108,8 +137,7 @@ func (p Planner) cancel(newest ring.Layout, live []ring.Layout) (ring.Layout, er
 	return back, nil
 }
 
-// bucket gives a bucket another number of replicas, or makes it strong, or both. It refuses more replicas than members, which the
-// ring would silently reduce.
+// bucket gives a bucket another number of replicas, or makes it strong, or both.
 func (p Planner) bucket(req Request, live []ring.Layout) (ring.Layout, error) {
 	newest := live[len(live)-1]
 	change := ring.Change{BucketN: map[string]int{req.Bucket: req.N}}
@@ -120,17 +148,20 @@ func (p Planner) bucket(req Request, live []ring.Layout) (ring.Layout, error) {
 		change.Strong = []string{req.Bucket}
 	}
 	known := slices.ContainsFunc(newest.Buckets, func(b ring.BucketN) bool { return b.Bucket == req.Bucket })
-	switch n := len(newest.Members); {
-	case req.N > n && req.N != newest.NFor(req.Bucket):
-		return ring.Layout{}, Refuse("n=%d needs as many members, there are %d: %s", req.N, n, strings.Join(memberNames(newest), ", "))
-	case !known && len(newest.Buckets) == ring.MaxBucketN && req.N != 0 && req.N != newest.N:
+	if err := checkBucketN(newest, req.N); err != nil && req.N != newest.NFor(req.Bucket) {
+		return ring.Layout{}, err
+	}
+	if !known && len(newest.Buckets) == ring.MaxBucketN && req.N != 0 && req.N != newest.N {
 		return ring.Layout{}, Refuse("%d buckets have an n of their own already, which is the most", ring.MaxBucketN)
 	}
 	return newest.Next(change)
 }
 
 func planJoin(req Request, newest ring.Layout) (ring.Layout, error) {
-	m := ring.Member{Name: req.Node, Weight: max(req.Weight, 1)}
+	m := ring.Member{Name: req.Node, Weight: max(req.Weight, 1), Region: req.Region}
+	if regions := newest.MemberRegions(); req.Region == "" && !slices.Contains(regions, ring.DefaultRegion) {
+		return ring.Layout{}, Refuse("the region of the new node is missing; the members are in %s", strings.Join(regions, ", "))
+	}
 	m.ID[0] = 1 // stands for the id that the node will have
 	if req.Zone != nil {
 		m.Zone = *req.Zone
@@ -153,14 +184,21 @@ func (p Planner) replace(old ring.Member, newest ring.Layout, live []ring.Layout
 	case n == nil:
 		return ring.Layout{}, Refuse("no new node is called %q: start one under this name with an empty directory first, or remove the member", old.Name)
 	}
-	if len(live) > 1 {
-		return newest.Next(ring.Change{Remove: []ring.NodeID{old.ID}})
+	m := ring.Member{ID: n.ID, Name: old.Name, Zone: cmp.Or(n.Zone, old.Zone), Weight: n.Weight, Region: n.Region}
+	if err := SameRegion(old, m); err != nil {
+		return ring.Layout{}, err
 	}
-	m := ring.Member{ID: n.ID, Name: old.Name, Zone: cmp.Or(n.Zone, old.Zone), Weight: n.Weight}
+	if len(live) > 1 {
+		return without(live, ring.Change{Remove: []ring.NodeID{old.ID}})
+	}
 	if err := p.MayAdmit(newest, m); err != nil {
 		return ring.Layout{}, err
 	}
-	return newest.Next(ring.Change{Replace: map[ring.NodeID]ring.Member{old.ID: m}, Remove: []ring.NodeID{old.ID}})
+	next, err := newest.Next(ring.Change{Replace: map[ring.NodeID]ring.Member{old.ID: m}, Remove: []ring.NodeID{old.ID}})
+	if err != nil {
+		return ring.Layout{}, err
+	}
+	return next, p.KnowRegions(live, next)
 }
 
 // Force returns the layout of a forced removal of members, given by name or id. Members that were leaving stay.
@@ -190,7 +228,7 @@ func (p Planner) Force(names []string, live []ring.Layout) (ring.Layout, error) 
 			leaving = append(leaving, m)
 		}
 	}
-	return newest.Next(ring.Change{Remove: lost, Join: leaving, Lineage: p.Lineage})
+	return without(live, ring.Change{Remove: lost, Join: leaving, Lineage: p.Lineage})
 }
 
 // MayPropose returns nil if next may be proposed now. Otherwise the error wraps ErrUnderWay or ErrTooMany.

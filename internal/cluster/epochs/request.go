@@ -1,6 +1,7 @@
 package epochs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -18,12 +19,16 @@ const (
 	ActionUpdate  Action = "update"  // another weight or zone
 	ActionCancel  Action = "cancel"  // return to the layout before the change that is under way
 	ActionBucket  Action = "bucket"  // another number of replicas of a bucket's keys, or the bucket becomes strong
+
+	ActionAddRegion  Action = "add-region"  // a region with members begins to hold copies
+	ActionDropRegion Action = "drop-region" // a region ends holding copies; its members stay
 )
 
 // Request is an action and its arguments.
 type Request struct {
 	Action Action
-	Node   string  // a name, or an id in hexadecimal; empty for ActionCancel. With Force a comma list of them
+	Node   string  // a name, or an id in hexadecimal; empty for ActionCancel. For ActionRemove a comma list of them
+	Region string  // ActionAddRegion, ActionDropRegion, ActionJoin
 	Weight int     // ActionUpdate, ActionJoin; 0: unchanged, or 1 for a join
 	Zone   *string // ActionUpdate, ActionJoin; nil: unchanged
 	Bucket string  // ActionBucket
@@ -40,7 +45,7 @@ func (req Request) String() string {
 	if req.Action == ActionBucket {
 		return fmt.Sprintf("n=%d of bucket %s", req.N, req.Bucket)
 	}
-	return strings.TrimSpace(string(req.Action) + " " + req.Node)
+	return strings.TrimSpace(string(req.Action) + " " + cmp.Or(req.Node, req.Region))
 }
 
 // Errors of requests. After each of them, nothing was changed.

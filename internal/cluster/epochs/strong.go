@@ -7,9 +7,12 @@ import (
 	"github.com/dunlindb/dunlin/ring"
 )
 
-// MayAdmit refuses a new member that could not vote on the keys of l's strong buckets. An older program cannot even read l, so
-// the change would wait for it for ever.
+// MayAdmit refuses a new member whose region is misspelt, or that could not vote on the keys of l's strong buckets. An older
+// program cannot even read l then, so the change would wait for it for ever.
 func (p Planner) MayAdmit(l ring.Layout, m ring.Member) error {
+	if err := checkSpelling(l, m.RegionName()); err != nil {
+		return err
+	}
 	if len(l.Strong) == 0 || p.Votes(m.ID) {
 		return nil
 	}
