@@ -12,6 +12,7 @@
 //   - Only what was written is read; what was answered "none" is never read; one write makes one sibling.
 //   - What was overwritten or deleted under its context does not come back, nor is it shown beside its successor.
 //   - A strict read (sloppy=false, R+W > N) sees every strict write that was acknowledged before it began.
+//   - With regions, that holds for writes with w=local in the read's region, and for writes with w=each.
 //   - A read in a session sees what the session has written and read, or says that it may not.
 //   - A dot names one value for ever.
 //   - In a bucket with the lww policy one value wins, and none that is older than another one for certain.

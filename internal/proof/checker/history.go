@@ -41,11 +41,13 @@ type Loss struct {
 	Since time.Duration `json:"since,omitempty"`
 	// Owners is of how many of the lost a key was one's own, by KeyName. A key that is not named: of all.
 	Owners map[string]int `json:"owners,omitempty"`
+	// Region: the disks were all those of this region. Only its local writes needed them.
+	Region string `json:"region,omitempty"`
 }
 
 // of is how many of those that had to hold a write of a key were lost. A sloppy one may be with others than the owners.
 func (l Loss) of(o *Operation) int {
-	if o.Outcome == Acked && o.End < l.Since {
+	if o.Outcome == Acked && o.End < l.Since || l.Region != "" && (o.Each || o.Region != l.Region) {
 		return 0
 	}
 	if n, ok := l.Owners[o.name()]; ok && o.Strict {

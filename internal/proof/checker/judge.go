@@ -161,11 +161,11 @@ func (k *keyHistory) judge(opt Options) (out []Violation) {
 // certain reports whether a read has to see some writes: see mustSee.
 func (o *Operation) certain() bool { return o.Strict || o.Session > 0 && !o.Degraded }
 
-// mustSee reports whether a read has to see a write, or what replaced it: both are strict, or the read's session has made the write or has
+// mustSee reports whether a read has to see a write, or what replaced it: their quorums meet, or the read's session has made the write or has
 // read it. nil is the end, which sees all.
 func (k *keyHistory) mustSee(r, w *Operation) bool {
 	switch {
-	case r == nil || r.Strict && w.Strict && w.End < r.Start:
+	case r == nil || r.meets(w) && w.End < r.Start:
 		return true
 	case r.Session == 0 || r.Degraded:
 		return false
@@ -291,7 +291,7 @@ func (k *keyHistory) finds(x, w *Operation) bool {
 		return false
 	}
 	return slices.ContainsFunc(append([]*Operation{first}, k.again[x.Idempotent]...), func(o *Operation) bool {
-		return o != x && o.Strict && o.Outcome == Acked && o.End < w.Start && !k.mayBeLost(o, nil)
+		return o != x && x.meets(o) && o.Outcome == Acked && o.End < w.Start && !k.mayBeLost(o, nil)
 	})
 }
 

@@ -46,6 +46,11 @@ type Operation struct {
 	W       int      `json:"w,omitempty"`       // how many replicas a write asked for, at least
 	Context string   `json:"context,omitempty"` // the token that was sent
 
+	// Region is where all attempts were sent; empty: the cluster has no regions. Strict then means sloppy=false and a majority
+	// of that region. Each: a write asked for a majority of every region.
+	Region string `json:"region,omitempty"`
+	Each   bool   `json:"each,omitempty"`
+
 	// Typed: the key is a counter, a set or a document. A put adds its Value, and every delete is blind.
 	Typed  bool   `json:"typed,omitempty"`
 	Only   string `json:"only,omitempty"`   // the one value that a typed delete removes; empty: all
@@ -65,13 +70,22 @@ type Operation struct {
 }
 
 func (o *Operation) String() string {
+	via := o.Node
+	if o.Region != "" {
+		via += fmt.Sprintf(" in %s, each %v", o.Region, o.Each)
+	}
 	return fmt.Sprintf("%s %s %q via %s (%v..%v, %s, sure %q, maybe %q, got %q, strict %v, blind %v)",
-		o.Kind, o.name(), o.Value+o.Only, o.Node, o.Start.Round(time.Millisecond), o.End.Round(time.Millisecond), o.Outcome,
+		o.Kind, o.name(), o.Value+o.Only, via, o.Start.Round(time.Millisecond), o.End.Round(time.Millisecond), o.Outcome,
 		o.Sure, o.Maybe, o.Got, o.Strict, o.Blind)
 }
 
 // aimsAt reports whether a blind delete removes the value of a put, if it sees it.
 func (o *Operation) aimsAt(p *Operation) bool { return o.Only == "" || o.Only == p.Value }
+
+// meets reports whether the quorum that o reads has a replica in common with the quorum of a write.
+func (o *Operation) meets(w *Operation) bool {
+	return o.Strict && w.Strict && (w.Each || o.Region == w.Region)
+}
 
 // mustFind reports whether the read before a blind delete must show all that an acknowledged put has left, unless disks were lost.
 // Each attempt of a typed put may add its value, and one that was not acknowledged may appear at any time.
@@ -79,7 +93,7 @@ func (o *Operation) mustFind(p *Operation) bool {
 	if p.End >= o.Start || p.Typed && (p.Attempts > 1 || p.Hedged) {
 		return false
 	}
-	return o.Strict && p.Strict || o.Typed && o.Session > 0 && o.Session == p.Session
+	return o.meets(p) || o.Typed && o.Session > 0 && o.Session == p.Session
 }
 
 // dotOf is the dot under which a read showed a value; empty: it did not, or nobody knows.

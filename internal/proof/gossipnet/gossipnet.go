@@ -22,6 +22,8 @@ type Network struct {
 	nodes  map[string]*Transport
 	cuts   map[[2]string]bool // from, to
 	conns  map[*conn]bool
+
+	distances map[[2]string]time.Duration // from, to
 }
 
 // Faults are the network's manners. Loss and duplication concern packets; streams are reliable or broken.
@@ -52,6 +54,13 @@ func (n *Network) SetFaults(f Faults) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.faults = f
+}
+
+// SetDistances adds a latency to each way from one address to another. It replaces the earlier distances, and keeps the map.
+func (n *Network) SetDistances(d map[[2]string]time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.distances = d
 }
 
 // Transport adds a node at an address of the form IP:port. The address is free again after Shutdown.
@@ -128,12 +137,12 @@ func closeAll(conns []*conn) {
 	}
 }
 
-func (n *Network) latencyLocked() time.Duration {
+func (n *Network) latencyLocked(from, to string) time.Duration {
 	d := n.faults.MinLatency
 	if spread := n.faults.MaxLatency - d; spread > 0 {
 		d += time.Duration(n.rand.Int64N(int64(spread)))
 	}
-	return d
+	return d + n.distances[[2]string{from, to}]
 }
 
 // send schedules the delivery of a packet; b is copied.
@@ -149,7 +158,7 @@ func (n *Network) send(from *Transport, b []byte, to string) {
 	}
 	for range copies {
 		p := append([]byte(nil), b...)
-		if d := n.latencyLocked(); d > 0 {
+		if d := n.latencyLocked(from.addr, to); d > 0 {
 			time.AfterFunc(d, func() { n.deliver(from, p, to) })
 		} else if dst := n.nodes[to]; dst != nil {
 			dst.receive(from, p)
@@ -234,7 +243,7 @@ func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	n.mu.Lock()
 	dst := n.nodes[addr]
 	cut := n.cuts[[2]string{t.addr, addr}] || n.cuts[[2]string{addr, t.addr}]
-	wait := 2 * n.latencyLocked()
+	wait := 2 * n.latencyLocked(t.addr, addr)
 	n.mu.Unlock()
 	if cut {
 		wait = timeout

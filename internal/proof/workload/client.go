@@ -29,6 +29,9 @@ type client struct {
 	n      int
 	only   *Node // that it asks; nil: any
 
+	region   string // of the nodes that it asks now; empty: there are no regions
+	renewals int    // of its session
+
 	versions map[string]uint64 // of strong keys: the last that it was told
 
 	contest string // in which it takes part
@@ -40,7 +43,7 @@ func (c *client) number() int {
 	if c.session == "" {
 		return 0
 	}
-	return c.id + 1
+	return c.id + 1 + 1000*c.renewals
 }
 
 // learn takes the session of an answer.
@@ -168,6 +171,9 @@ func (c *client) step() {
 
 // query draws the parameters of a request. least is how many replicas they ask for, at least.
 func (c *client) query(p place, letter string) (q string, least int) {
+	if c.region != "" {
+		return c.regionalQuery(p, letter)
+	}
 	n := c.opt.N/2 + 1
 	switch {
 	case p.strict && letter == "r":
@@ -195,6 +201,8 @@ func (c *client) query(p place, letter string) (q string, least int) {
 
 func (c *client) quorum(p place, n int) string {
 	switch {
+	case c.region != "" && n == c.opt.N:
+		return "all"
 	case !p.strict || !c.opt.Words:
 		return strconv.Itoa(n)
 	case n == 1:
@@ -208,7 +216,7 @@ func (c *client) quorum(p place, n int) string {
 func (c *client) get(p place) (seen, bool) {
 	o := &checker.Operation{
 		Kind: checker.Get, Client: c.id, Bucket: p.bucket, Key: p.key, Strict: p.strict, Start: c.Since(), Outcome: checker.Unknown,
-		Session: c.number(),
+		Session: c.number(), Region: c.region,
 	}
 	query, _ := c.query(p, "r")
 	a, err := c.send(request{method: "GET", path: p.path() + query}, o)
@@ -268,7 +276,7 @@ func (c *client) delete(p place, s seen) {
 // write does a write, with retries where they are safe, and returns the context that the answer gave.
 func (c *client) write(p place, o *checker.Operation, q request) string {
 	o.Client, o.Bucket, o.Key, o.Strict, o.Context, o.Idempotent = c.id, p.bucket, p.key, p.strict, q.token, q.idempotency
-	o.Session = c.number()
+	o.Session, o.Region, o.Each = c.number(), c.region, strings.Contains(q.path, "?w=each")
 	o.Start = c.Since()
 	o.Outcome = checker.None
 	for o.Attempts == 0 || o.Attempts < cmp.Or(q.attempts, 4) && q.idempotency != "" && o.Outcome != checker.Acked {
@@ -319,7 +327,7 @@ func (c *client) again(l late) {
 // sendWrite sends a write, to two nodes at once if it says so, and waits for both. One success is enough, as for a client that
 // takes the first answer.
 func (c *client) sendWrite(q request, o *checker.Operation) (answer, error) {
-	nodes := c.opt.nodes()
+	nodes := c.opt.nodesIn(o.Region)
 	if !q.twice || len(nodes) < 2 {
 		return c.send(q, o)
 	}
@@ -347,7 +355,7 @@ func (c *client) sendWrite(q request, o *checker.Operation) (answer, error) {
 
 // send asks some node, and another where there is nobody to connect to.
 func (c *client) send(q request, o *checker.Operation) (a answer, err error) {
-	nodes := c.opt.nodes()
+	nodes := c.opt.nodesIn(o.Region)
 	for range 2 * len(nodes) {
 		p := c.pick(nodes)
 		o.Node = p.Name

@@ -28,6 +28,7 @@ func (g Guest) Compete(x Contest) {
 		one, n := g.client(Node{})
 		one.only, one.contest = nil, fmt.Sprintf("%d.%d", n, i)
 		one.rnd = rand.New(rand.NewPCG(x.Seed, uint64(i)))
+		one.travel()
 		all.Go(func() {
 			for range x.Steps {
 				one.compete(place{bucket: x.Bucket, key: x.Key, strict: one.rnd.IntN(2) == 0}, x.Keep)

@@ -25,6 +25,8 @@ type Node struct {
 	URL  func() string // such as http://10.0.0.1:8000, which may change from one call to the next
 	// Out: the node is no part of the cluster now, and clients know it; nil: it always is one.
 	Out func() bool
+	// Region is empty for all nodes, or for none.
+	Region string
 }
 
 // Options of a Workload.
@@ -128,6 +130,7 @@ func (c *Workload) start(ctx context.Context, id int, stream uint64, step func(*
 	c.wg.Go(func() {
 		defer one.http.CloseIdleConnections()
 		for ctx.Err() == nil {
+			one.travel()
 			step(one)
 			one.rest(ctx)
 			c.wait(ctx)
