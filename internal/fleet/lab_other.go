@@ -43,5 +43,8 @@ func (l *Lab) Lose(int) error { return errNoLab }
 // Delay fails.
 func (l *Lab) Delay(time.Duration) error { return errNoLab }
 
+// Distance fails.
+func (l *Lab) Distance(from, to int, d time.Duration) error { return errNoLab }
+
 // Heal fails.
 func (l *Lab) Heal() error { return errNoLab }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,7 @@ type slowPath struct {
 	delay   atomic.Int64
 	onWay   atomic.Int64
 	lost    atomic.Int64
+	lines   sync.Map // ends to *line, where Distance was called
 }
 
 // newSlowPath gives each node a device for it. Nothing goes there yet.
@@ -72,6 +74,10 @@ func (s *slowPath) carry(from *os.File) {
 		}
 		to := s.destination(buffer[:n])
 		if to == nil {
+			continue
+		}
+		if way, ok := s.lines.Load(ends{from, to}); ok {
+			way.(*line).send(to, append([]byte(nil), buffer[:n]...))
 			continue
 		}
 		if s.onWay.Add(1) > mostOnTheWay {

@@ -63,7 +63,7 @@ type joined struct {
 // share is the joiner's fair share of what n members have.
 func (j joined) share(of float64) float64 { return of / (founders + 1) }
 
-// colony is four members, and a node that joins them and leaves again.
+// colony is some members, and a node that joins them and leaves again.
 type colony struct {
 	settings settings
 	nodes    []*fleet.Node
@@ -84,7 +84,7 @@ func measureJoins(ctx context.Context, s settings, progress io.Writer) (_ result
 		return nil, err
 	}
 	s.dunlin = v.program
-	c, err := newColony(s, progress)
+	c, err := newColony(s, founders, progress)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func measureJoins(ctx context.Context, s settings, progress io.Writer) (_ result
 	return out, nil
 }
 
-func newColony(s settings, progress io.Writer) (*colony, error) {
+func newColony(s settings, founders int, progress io.Writer) (*colony, error) {
 	ports, err := fleet.FreePorts("127.0.0.1", 3*(founders+1))
 	if err != nil {
 		return nil, err
@@ -135,8 +135,16 @@ func newColony(s settings, progress io.Writer) (*colony, error) {
 }
 
 // found starts the members and writes all keys.
-func (c *colony) found(ctx context.Context) (err error) {
-	for _, n := range c.nodes[:founders] {
+func (c *colony) found(ctx context.Context) error {
+	if err := c.launch(ctx); err != nil {
+		return err
+	}
+	return loadgen.Preload(ctx, c.spec(asMuchAs), c.target.Dialer(), new(atomic.Int64))
+}
+
+// launch starts the members and waits until they serve.
+func (c *colony) launch(ctx context.Context) (err error) {
+	for _, n := range c.nodes[:len(c.nodes)-1] {
 		if err := n.Start(); err != nil {
 			return err
 		}
@@ -145,10 +153,8 @@ func (c *colony) found(ctx context.Context) (err error) {
 	if err := until(ctx, func() error { return dunlinReady(ctx, c.urls) }); err != nil {
 		return err
 	}
-	if c.admin, err = client.New(c.urls[:1], client.Options{Tries: 1}); err != nil {
-		return err
-	}
-	return loadgen.Preload(ctx, c.spec(asMuchAs), c.target.Dialer(), new(atomic.Int64))
+	c.admin, err = client.New(c.urls[:1], client.Options{Tries: 1})
+	return err
 }
 
 func (c *colony) spec(clients string) loadgen.Spec {
@@ -161,13 +167,17 @@ func (c *colony) spec(clients string) loadgen.Spec {
 }
 
 func (c *colony) load(ctx context.Context, clients string) (*loadgen.Result, error) {
-	var pids []int
+	return loadgen.Run(ctx, c.spec(clients), c.target.Dialer(), loadgen.Options{PIDs: c.pids()})
+}
+
+// pids are those of the nodes that run.
+func (c *colony) pids() (pids []int) {
 	for _, n := range c.nodes {
 		if n.Process.Running() {
 			pids = append(pids, n.PID())
 		}
 	}
-	return loadgen.Run(ctx, c.spec(clients), c.target.Dialer(), loadgen.Options{PIDs: pids})
+	return pids
 }
 
 // join lets the fifth node join with an empty directory, and leave again.
@@ -317,13 +327,18 @@ func (c *colony) stop() error {
 	if c.admin != nil {
 		c.admin.Close()
 	}
+	return endAll(c.nodes)
+}
+
+// endAll ends the processes of nodes.
+func endAll(nodes []*fleet.Node) error {
 	var errs []error
-	for _, n := range c.nodes {
+	for _, n := range nodes {
 		if n.Process.Running() {
 			n.Terminate() // all at the same time
 		}
 	}
-	for _, n := range c.nodes {
+	for _, n := range nodes {
 		errs = append(errs, end(n))
 	}
 	return errors.Join(errs...)

@@ -78,8 +78,13 @@ func (g *grower) list(ctx context.Context, p *site, keys int) (*listing, error) 
 
 // pages turns all pages and keeps none.
 func (l *listing) pages(ctx context.Context, bucket string) error {
+	return l.pagesOf(ctx, bucket, listingPage)
+}
+
+// pagesOf is pages with another number of keys on a page.
+func (l *listing) pagesOf(ctx context.Context, bucket string, limit int) error {
 	for after, more := "", true; more; l.Pages++ {
-		q := url.Values{"limit": {strconv.Itoa(listingPage)}}
+		q := url.Values{"limit": {strconv.Itoa(limit)}}
 		if l.Pages > 0 {
 			q.Set("after", after)
 		}

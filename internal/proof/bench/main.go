@@ -21,6 +21,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -52,6 +53,8 @@ type settings struct {
 	plot        string        // of growth
 	pgo         string        // of profile
 	Overwrites  int64         `json:"overwrites,omitempty"` // of worn
+	Members     int           `json:"members,omitempty"`
+	Cut         time.Duration `json:"cut_ns,omitempty"` // of regions
 }
 
 // inRounds says how many rounds there are.
@@ -102,8 +105,18 @@ func parse(args []string, w io.Writer) (settings, error) {
 	s.growthFlags(f)
 	f.DurationVar(&s.Flood, "flood", time.Minute, "how long --overload asks for too much")
 	f.Int64Var(&s.Overwrites, "overwrites", 1_000_000, "how many, for --worn")
+	f.DurationVar(&s.Cut, "cut", time.Minute, "how long --regions cuts a region off")
 	asked := make([]*bool, len(modes))
 	for i, m := range modes {
+		if m.section == "members" {
+			asked[i] = new(bool)
+			f.Func(m.section, "measure "+m.help, func(n string) (err error) {
+				*asked[i] = true
+				s.Members, err = strconv.Atoi(n)
+				return err
+			})
+			continue
+		}
 		asked[i] = f.Bool(m.section, false, "measure "+m.help)
 	}
 	if err := f.Parse(args); err != nil {
@@ -116,8 +129,8 @@ func parse(args []string, w io.Writer) (settings, error) {
 			s.asked = m.section
 		}
 	}
-	if s.asked == "growth" && !given(f, "keys") {
-		s.Keys = growthKeys
+	if keys := map[string]int{"growth": growthKeys, "regions": missedWrites, "members": membersKeys}[s.asked]; keys > 0 && !given(f, "keys") {
+		s.Keys = keys
 	}
 	if s.asked == "batches" {
 		s.batchDefaults(f)
@@ -125,10 +138,14 @@ func parse(args []string, w io.Writer) (settings, error) {
 	switch {
 	case f.NArg() > 0:
 		return s, fmt.Errorf("unexpected argument %q", f.Arg(0))
+	case s.asked == "members" && s.Members < replicas:
+		return s, fmt.Errorf("--members: %d is less than %d", s.Members, replicas)
+	case s.Cut < time.Second:
+		return s, fmt.Errorf("--cut: %v is less than a second", s.Cut)
 	case s.Rounds < 1:
 		return s, fmt.Errorf("--rounds: %d is less than 1", s.Rounds)
 	case several || s.asked != "" && (s.Rate <= 0 || s.only != "" || s.from != "" && s.asked != "growth"):
-		return s, errors.New("--healing, --join, --profile, --growth, --frozen, --overload, --worn, --staleness, --counters, --strong, --batches: need a --rate, and are not for each other, --servers or (but --growth) --from")
+		return s, errors.New("--healing, --join, --profile, --growth, --frozen, --overload, --worn, --staleness, --counters, --strong, --batches, --regions, --members: need a --rate, and are not for each other, --servers or (but --growth) --from")
 	case s.Flood < time.Second:
 		return s, fmt.Errorf("--flood: %v is less than a second", s.Flood)
 	case s.Window < time.Second:
@@ -215,6 +232,8 @@ var modes = []mode{
 	{"batches", "what a record costs in a batch of Dunlin, beside a transaction of etcd", measureBatches},
 	{"counters", "what increments of many keys and of one cost Dunlin, beside its PUT and etcd's transactions", alone(measureCounters)},
 	{"strong", "what a strong bucket costs, and the loss of its busiest node, beside quorums and etcd", alone(measureStrong)},
+	{"regions", "what the distance to other regions costs, and how fast a region catches up; needs root", measureRegions},
+	{"members", "how a cluster of this `number` of nodes starts, serves, lists, grows and loses a node", measureMembers},
 }
 
 // mode is what is asked for.
