@@ -85,7 +85,7 @@ func (s *putShell) readBeforeChange(ctx context.Context) (GetResult, error) {
 	lenient := s.req.Sloppy && !t.change.Deletes() && !mustSeeSession
 	req := GetRequest{
 		Bucket: s.key.Bucket, Key: s.key.Key, R: s.req.R, Sloppy: s.req.Sloppy, Trace: s.req.Trace,
-		Seen: t.seen, Hears: t.hears, Anyway: lenient, noRepair: true,
+		Seen: t.seen, Hears: t.hears, Anyway: lenient, noRepair: true, asker: s.req.asker,
 	}
 	s.req.Trace.Add("look", s.c.deps.Self, "a change depends on what is there")
 	got, err := s.c.get(ctx, req)

@@ -74,7 +74,7 @@ func (c *Coordinator) check(ctx context.Context, read finishedRead) (out stalene
 	}
 	r := e.Reading()
 	k := replica.Key{Partition: r.Partition(read.req.Bucket, read.req.Key), Bucket: read.req.Bucket, Key: read.req.Key}
-	out.R = count(read.req.R, r.NOf(k.Partition))
+	out.R = c.originOf(e, c.deps.Self).readQuorum(r, k.Partition, read.req.R, 0).r
 	var known vclock.Digest
 	if !read.merged.IsZero() {
 		known = read.merged.Digest(k.Bucket, k.Key)
@@ -143,7 +143,7 @@ type moment struct {
 // Idempotency-Key names none, so all primaries are asked. err says that it is not known because somebody did not tell.
 func (c *Coordinator) answered(ctx context.Context, r *ring.Ring, k replica.Key, s vclock.Sibling) (at moment, known bool, err error) {
 	ask := []ring.NodeID{ring.NodeID(s.Dot.Actor.Node)}
-	if _, member := r.Layout().Member(ask[0]); !member {
+	if _, member := r.Member(ask[0]); !member {
 		ask = r.Primaries(k.Partition)
 	}
 	for _, id := range ask {

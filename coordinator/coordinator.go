@@ -48,7 +48,7 @@ func New(d Deps, o Options) (*Coordinator, error) {
 	c.closing, c.stop = context.WithCancel(context.Background())
 	c.repairs = newRepairQueue(repairsQueued)
 	c.peers = peer.NewClient(c.closing, peer.Options{
-		Self: d.Self, Caller: d.Peers, Alive: d.View.Alive, Ping: EndpointPing, Go: c.work.Go,
+		Self: d.Self, Caller: d.Peers, Alive: d.View.Alive, Epochs: d.View.Epochs, Ping: EndpointPing, Go: c.work.Go,
 		Called: func(endpoint string) { c.metrics.replicas[endpoint].Inc() },
 	})
 	c.fence = peer.Fence{Self: d.Self, View: d.View, Log: c.log, Go: c.work.Go}

@@ -82,36 +82,32 @@ func fallbacks(e *ring.Epochs, r *ring.Ring, p int) []ring.NodeID {
 	}
 	out := slices.Clone(walk)
 	for _, m := range e.Members() {
-		if _, member := r.Layout().Member(m.ID); !member {
+		if _, member := r.Member(m.ID); !member {
 			out = append(out, m.ID)
 		}
 	}
 	return out
 }
 
-// standIns are the fallbacks that may take a write. A member that leaves is asked for the hints that it has, but takes no
-// more: once it has handed over it may be stopped at any time, and those that it took after that would be gone with it.
-func standIns(e *ring.Epochs, r *ring.Ring, p int) []ring.NodeID {
-	if !e.Changing() {
-		return fallbacks(e, r, p)
-	}
-	return slices.DeleteFunc(slices.Clone(fallbacks(e, r, p)), func(id ring.NodeID) bool { return !stays(e, id) })
-}
-
 // stays reports whether a node is a member of the newest layout.
 func stays(e *ring.Epochs, id ring.NodeID) bool {
-	_, is := e.Newest().Layout().Member(id)
+	_, is := e.Newest().Member(id)
 	return is
 }
 
-// newCore is the core of a write to partition p.
-func newCore(e *ring.Epochs, p int, req PutRequest) *putCore {
+// newCore is the core of a write to partition p that needs its quorums in the given rings.
+func newCore(rings []*ring.Ring, p int, o origin, req PutRequest) *putCore {
 	var buf [4][]ring.NodeID
 	groups := buf[:0]
-	for _, r := range peer.QuorumRings(e, p) {
+	for _, r := range rings {
 		groups = append(groups, r.Primaries(p))
 	}
-	return newPutCore(putGoal{req.W, req.DW, req.PW}, groups...)
+	goal := putGoal{req.W, req.DW, req.PW}
+	core := newPutCore(goal, groups...)
+	for g, r := range rings {
+		core.groups[g].regional = o.writeQuorums(r, p, goal)
+	}
+	return core
 }
 
 // refuser finds the node that refused a request because it was made for another epoch.
@@ -148,7 +144,7 @@ func mayRead(e *ring.Epochs, from ring.NodeID, epoch uint64) bool {
 		return true
 	}
 	return !e.Removed(from) && slices.ContainsFunc(e.Rings(), func(r *ring.Ring) bool {
-		_, member := r.Layout().Member(from)
+		_, member := r.Member(from)
 		return member && (r.Epoch() == epoch || r.Epoch() == epoch+1)
 	})
 }

@@ -28,6 +28,7 @@ type Holding struct {
 type Explanation struct {
 	Node   ring.NodeID
 	Name   string
+	Region string // "" in a cluster of one region
 	Role   string // primary or fallback
 	Alive  bool
 	Err    string // why the member could not be asked; the rest is then zero
@@ -57,6 +58,7 @@ func (c *Coordinator) Explain(ctx context.Context, bucket, key string) ([]Explan
 				x = Explanation{Err: err.Error()}
 			}
 			x.Node, x.Name, x.Role, x.Alive = id, c.name(e)(id), role(i < r.NOf(p)), c.peers.Up(e, id)
+			x.Region = regionOf(e, id)
 			out[i] = x
 		})
 	}

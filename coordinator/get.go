@@ -92,13 +92,15 @@ type getShell struct {
 	// replica that it was sent to, or nobody.
 	full     bool
 	fullFrom int
-	zone     string // of this node
+	here     peer.Place // of this node
 	// local is this node's own copy, which other replicas are compared with; nil if there is none.
 	local *vclock.Digest
 	// withNotes: every replica sends its object. Copies with equal digests may differ in their notes of replaced requests.
 	withNotes bool
-	// fallbacks may be asked for hints: when too few primaries are left, if the request is sloppy, and for what a session has seen.
-	fallbacks      []ring.NodeID
+	// region has all nodes that may be asked; "": any region.
+	region string
+	n      int // the primaries of the read's quorum
+	// Fallbacks are asked for hints when too few primaries are left, if the request is sloppy, and for what a session has seen.
 	sloppy         bool
 	askedFallbacks bool
 	// mayDegrade: with all other primaries down, less than R replicas may answer.
@@ -122,26 +124,24 @@ func (c *Coordinator) read(ctx context.Context, e *ring.Epochs, req GetRequest) 
 	r := e.Reading()
 	k := replica.Key{Partition: r.Partition(req.Bucket, req.Key), Bucket: req.Bucket, Key: req.Key}
 	s := &getShell{
-		c: c, epochs: e, ring: r, key: k, trace: req.Trace, zone: c.peers.Zone(e), fullFrom: nobody, lastWriteWins: req.LastWriteWins,
+		c: c, epochs: e, ring: r, key: k, trace: req.Trace, here: c.peers.Place(e), fullFrom: nobody, lastWriteWins: req.LastWriteWins,
 		sloppy: req.Sloppy, withNotes: req.withNotes, seen: req.Seen, where: req.Hears != session.AsAsked && !e.Changing(),
 	}
 	s.cancels = s.two[:0] // most reads need no more
-	candidates := c.peers.Nearest(e, r.Primaries(k.Partition))
-	n := len(candidates)
-	want, pr := count(req.R, n), count(req.PR, n)
+	from := c.originOf(e, req.asker)
+	q := from.readQuorum(r, k.Partition, req.R, req.PR)
+	if req.nearOnly {
+		q = from.nearQuorum(r, k.Partition, req.R, req.PR)
+	}
+	candidates := c.peers.Nearest(e, q.primaries)
+	n, want, pr := len(candidates), q.r, q.pr
+	s.region, s.n = q.region, n
 	s.core = newGetCore(atLeast(req.Hears, max(want, pr), n), candidates)
 	s.core.pr, s.least = pr, max(want, pr)
 	// Who asks for more than a majority, or for primaries, wants to be told when they are not there.
 	s.mayDegrade = want <= n/2+1 && pr == 0
-	if (req.Sloppy || len(req.Seen) > 0) && c.deps.Hints != nil {
-		s.fallbacks = fallbacks(e, r, k.Partition)
-	}
-	s.answers = make(chan getAnswer, 2*(len(candidates)+len(s.fallbacks))) // each may answer twice: digest, then object
-	for i, id := range candidates {
-		if !c.peers.Up(e, id) {
-			s.core.addFailure(i, failure{word: wordDown})
-		}
-	}
+	s.answers = make(chan getAnswer, n) // a replica is asked again only after its answer was taken
+	s.leaveOutDown(0)
 	s.addFallbacks()
 	if s.doWithFewer(); s.core.impossible() && !s.askedFallbacks {
 		return GetResult{}, s.fail(Unavailable, "too few replicas of the key are alive")
@@ -154,7 +154,7 @@ func (c *Coordinator) read(ctx context.Context, e *ring.Epochs, req GetRequest) 
 		lacking, err = s.heed(ctx, &req)
 		degraded = degraded || lacking
 		if lacking && s.noHints() && c.noLaterEpoch(ctx, e) {
-			req.Seen = deliveredSince(req.Seen, n)
+			req.Seen = deliveredSince(req.Seen, r.NOf(k.Partition))
 			return c.read(ctx, e, req)
 		}
 	}
@@ -166,13 +166,22 @@ func (c *Coordinator) read(ctx context.Context, e *ring.Epochs, req GetRequest) 
 		s.repair(merged, round)
 	}
 	if s.trace != nil {
-		s.trace.Add("result", c.deps.Self, fmt.Sprintf("%d of %d heard", s.core.heard(), len(candidates)))
+		s.trace.Add("result", c.deps.Self, aboutRegion(s.region, fmt.Sprintf("%d of %d heard", s.core.heard(), s.n)))
 	}
 	primaries, _, _ := s.core.count()
 	return GetResult{
-		Object: merged, Acks: s.core.heard(), N: len(candidates), primaries: primaries,
+		Object: merged, Acks: s.core.heard(), N: s.n, primaries: primaries,
 		Degraded: degraded, Late: s.mayLack(merged), round: round, torn: s.core.torn(merged),
 	}, nil
+}
+
+// leaveOutDown gives up the candidates from index first on that are judged down.
+func (s *getShell) leaveOutDown(first int) {
+	for i := first; i < len(s.core.replicas); i++ {
+		if !s.c.peers.Up(s.epochs, s.core.replicas[i].node) {
+			s.core.addFailure(i, failure{word: wordDown})
+		}
+	}
 }
 
 // cancel ends the calls that are under way.
@@ -351,7 +360,7 @@ func (s *getShell) call(ctx context.Context, i int, m readMessage) {
 	s.core.replicas[i].asked = true
 	to := s.core.replicas[i].node
 	m.hint = s.core.replicas[i].fallback
-	where := peer.LocalityOf(s.epochs, s.zone, to)
+	where := peer.LocalityOf(s.epochs, s.here, to)
 	s.c.metrics.reads[where].Inc()
 	if s.trace != nil {
 		s.trace.Add("ask", to, s.asking(m.mode, where, to))
@@ -368,8 +377,23 @@ func (s *getShell) call(ctx context.Context, i int, m readMessage) {
 		} else if word := classify(err).word; word == wordTimeout {
 			s.c.peers.Latency.AtLeast(to, time.Since(start))
 		}
-		s.answers <- a
+		select {
+		case s.answers <- a:
+		default:
+			s.deliverLater(ctx, a)
+		}
 	}))
+}
+
+// deliverLater passes on an answer for which the channel has no room. The channel is sized without the candidates that a read adds later.
+func (s *getShell) deliverLater(ctx context.Context, a getAnswer) {
+	s.c.work.Go(func() {
+		select {
+		case s.answers <- a:
+		case <-ctx.Done():
+		case <-s.c.closing.Done():
+		}
+	})
 }
 
 func (s *getShell) hedgeAfter() time.Duration {
@@ -412,7 +436,7 @@ func (s *getShell) late(ctx context.Context) error {
 func (s *getShell) fail(kind Kind, reason string) *QuorumError {
 	parameter, required, got := s.core.missing()
 	return &QuorumError{
-		Kind: kind, Parameter: parameter, Required: required, Acked: got, N: s.ring.NOf(s.key.Partition),
-		Replicas: s.core.outcomes(s.c.name(s.epochs)), Reason: reason,
+		Kind: kind, Parameter: parameter, Required: required, Acked: got, N: s.n,
+		Replicas: s.core.outcomes(s.c.name(s.epochs)), Reason: aboutRegion(s.region, reason),
 	}
 }

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/dunlindb/dunlin/ring"
@@ -13,23 +14,34 @@ import (
 
 // addFallbacks lets the live fallbacks be asked for hints, once too few primaries are left.
 func (s *getShell) addFallbacks() {
-	if s.sloppy && len(s.fallbacks) > 0 && s.core.impossible() {
-		s.askFallbacks()
+	if !s.sloppy || s.askedFallbacks || s.c.deps.Hints == nil || !s.core.impossible() {
+		return
+	}
+	if ids := s.fallbacks(); len(ids) > 0 {
+		s.askFallbacks(ids)
 	}
 }
 
-func (s *getShell) askFallbacks() {
+// fallbacks returns the fallbacks in the read's region, in a slice of the caller's own.
+func (s *getShell) fallbacks() []ring.NodeID {
+	return slices.DeleteFunc(slices.Clone(fallbacks(s.epochs, s.ring, s.key.Partition)), func(id ring.NodeID) bool {
+		return s.region != "" && s.epochs.RegionOf(id) != s.region
+	})
+}
+
+// askFallbacks asks the given nodes for hints, except those that are down or were asked for hints before.
+func (s *getShell) askFallbacks(ids []ring.NodeID) {
 	var live []ring.NodeID
-	for _, id := range s.fallbacks {
-		if s.c.peers.Up(s.epochs, id) {
+	for _, id := range ids {
+		asked := slices.ContainsFunc(s.core.replicas, func(r getReplica) bool { return r.fallback && r.node == id })
+		if !asked && s.c.peers.Up(s.epochs, id) {
 			live = append(live, id)
 		}
 	}
-	s.fallbacks = nil
 	s.askedFallbacks = true
 	s.core.addFallbacks(live)
 	for i := range s.core.replicas {
-		if r := &s.core.replicas[i]; r.fallback && r.node == s.c.deps.Self {
+		if r := &s.core.replicas[i]; r.fallback && !r.asked && r.node == s.c.deps.Self {
 			s.readHints(i)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 // resolvers is how many keys of a listing, on which replicas disagree, are read at once.
 const resolvers = 16
 
-// List returns keys of a bucket in byte order over the whole cluster. Every live member lists what it holds; a page
+// List returns keys of a bucket in byte order over the whole cluster. Every live member that R counts lists what it holds; a page
 // is complete when each partition was listed by R of its primaries whose copies are whole. Keys on which they disagree are
 // read from R primaries to see whether they are live. Errors are a *QuorumError.
 func (c *Coordinator) List(ctx context.Context, req ListRequest) (ListPage, error) {
@@ -34,10 +34,7 @@ func (c *Coordinator) list(ctx context.Context, req ListRequest) (ListPage, erro
 			return ListPage{}, err
 		}
 		first, _ := e.Reading().PartitionsOf(req.Bucket)
-		n := e.Reading().NOf(first)
-		if count(req.R, n) < min(req.AtLeast, n) {
-			req.R = req.AtLeast
-		}
+		quorum := c.originOf(e, c.deps.Self).listQuorum(e.Reading(), first, req)
 		// What comes back may all be deleted: asking for more each time, a listing gets past any number of tombstones in
 		// few rounds.
 		ask = min(ask, maxListed)
@@ -45,7 +42,7 @@ func (c *Coordinator) list(ctx context.Context, req ListRequest) (ListPage, erro
 		var found []listed
 		var end string
 		var more bool
-		replies, err := c.gather(ctx, e, query, req.R)
+		replies, err := c.gather(ctx, e, query, quorum)
 		if from, refused := refuser(err); refused && tries < epochTries && c.fence.AwaitNewer(ctx, from, e) {
 			tries++
 			continue
@@ -55,7 +52,7 @@ func (c *Coordinator) list(ctx context.Context, req ListRequest) (ListPage, erro
 		}
 		var live []string
 		if err == nil {
-			live, err = c.judge(ctx, found, req, count(req.R, n))
+			live, err = c.judge(ctx, found, req, quorum)
 		}
 		if err != nil {
 			if after != req.After && ctx.Err() != nil {
@@ -142,21 +139,28 @@ func (l listed) verdict(now int64, lastWriteWins bool) (live, certain bool) {
 	return !first.All.Over(now), true
 }
 
-// judge returns the live ones of the found keys, in order. A value that fewer than want replicas list is read: the others may have had a
+// judge returns the live ones of the found keys, in order. A value that fewer replicas list than the quorum has is read: the others may have had a
 // tombstone, and may have removed it while the first ones answered.
-func (c *Coordinator) judge(ctx context.Context, found []listed, req ListRequest, want int) ([]string, error) {
+func (c *Coordinator) judge(ctx context.Context, found []listed, req ListRequest, quorum readQuorum) ([]string, error) {
+	r := req.R
+	switch {
+	case quorum.region != "":
+		r = Local
+	case r == Local: // the listing counts all regions
+		r = quorum.r
+	}
 	now := c.now().UnixMilli()
 	live := make([]bool, len(found))
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(resolvers)
 	for i, l := range found {
 		ok, certain := l.verdict(now, req.LastWriteWins)
-		if certain && (!ok || len(l.entries) >= want) {
+		if certain && (!ok || len(l.entries) >= quorum.r) {
 			live[i] = ok
 			continue
 		}
 		g.Go(func() error {
-			got, err := c.Get(gctx, GetRequest{Bucket: req.Bucket, Key: l.key, R: req.R, PR: req.AtLeast, ofListing: true})
+			got, err := c.Get(gctx, GetRequest{Bucket: req.Bucket, Key: l.key, R: r, PR: quorum.r, ofListing: true})
 			if q, ok := errors.AsType[*QuorumError](err); ok && q.Damaged {
 				live[i] = true // as a read of it says
 				return nil
@@ -180,102 +184,12 @@ func (c *Coordinator) judge(ctx context.Context, found []listed, req ListRequest
 	return keys, nil
 }
 
-// gather asks every live member for its page and returns once each partition is covered by want of its primaries.
-func (c *Coordinator) gather(ctx context.Context, e *ring.Epochs, q ListQuery, want int) ([]listReply, error) {
-	r := e.Reading()
-	from, end := r.PartitionsOf(q.Bucket)
-	want = count(want, r.NOf(from))
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	type result struct {
-		node  ring.NodeID
-		reply listReply
-		err   error
-	}
-	members := r.Members()
-	results := make(chan result, len(members))
-	asked := 0
-	m := listMessage{epoch: r.Epoch(), query: q}
-	body := m.encode()
-	for _, member := range members {
-		if !c.peers.Up(e, member.ID) {
-			continue
-		}
-		asked++
-		c.work.Go(func() {
-			reply, err := c.listOne(ctx, r, member.ID, q, body)
-			reply.node = member.ID
-			results <- result{member.ID, reply, err}
-		})
-	}
-	var replies []listReply
-	var failures []failure
-	var refused []ReplicaOutcome // because of the epoch
-	for !covered(r, from, end, replies, want) {
-		if asked == 0 {
-			return nil, c.uncovered(r, q.Bucket, replies, want, refused, kindOf(failures), "too few replicas of some partitions could list their keys")
-		}
-		select {
-		case res := <-results:
-			asked--
-			if res.err != nil {
-				f := classify(res.err)
-				failures = append(failures, f)
-				if f.word == wordEpoch {
-					refused = append(refused, ReplicaOutcome{
-						Node: res.node, Name: c.name(e)(res.node), Role: role(true), Outcome: f.word, Detail: f.detail,
-					})
-				}
-				continue
-			}
-			replies = append(replies, res.reply)
-		case <-ctx.Done():
-			return nil, c.uncovered(r, q.Bucket, replies, want, refused, ctxKind(ctx), "the time was over before enough replicas had listed their keys")
-		}
-	}
-	return replies, nil
-}
-
-func (c *Coordinator) uncovered(
-	r *ring.Ring, bucket string, replies []listReply, want int, refused []ReplicaOutcome, kind Kind, reason string,
-) error {
-	from, end := r.PartitionsOf(bucket)
-	return &QuorumError{
-		Kind: kind, Parameter: "r", Required: want, Acked: leastCovered(r, from, end, replies, want), N: r.NOf(from), Replicas: refused, Reason: reason,
-	}
-}
-
-// leastCovered is the number of primaries that answered for the partition with the fewest, from one to before end, when
-// want of them are needed.
-func leastCovered(r *ring.Ring, from, end int, replies []listReply, want int) int {
-	least := r.NOf(from)
-	for p := from; p < end; p++ {
-		n, behind := 0, 0
-		for _, id := range r.Primaries(p) {
-			switch i := slices.IndexFunc(replies, func(l listReply) bool { return l.node == id }); {
-			case i < 0 || !replies[i].gaps.vouches(p, false):
-			case replies[i].gaps.vouches(p, true):
-				n++
-			default:
-				behind++
-			}
-		}
-		if want > 1 || behind > 1 { // one that is behind does not count alone
-			n += behind
-		}
-		least = min(least, n)
-	}
-	return least
-}
-
-func covered(r *ring.Ring, from, end int, replies []listReply, want int) bool {
-	return len(replies) >= want && leastCovered(r, from, end, replies, want) >= want
-}
-
-func (c *Coordinator) listOne(ctx context.Context, r *ring.Ring, id ring.NodeID, q ListQuery, body []byte) (listReply, error) {
+func (c *Coordinator) listOne(ctx context.Context, r *ring.Ring, id ring.NodeID, q ListQuery) (listReply, error) {
 	if id == c.deps.Self {
 		return c.listLocal(ctx, r, q, true)
 	}
+	m := listMessage{epoch: r.Epoch(), query: q}
+	body := m.encode()
 	b, err := c.peers.Call(ctx, id, EndpointList, body)
 	if err == nil {
 		return decodeListReply(b)

@@ -209,6 +209,10 @@ const (
 	putClientID
 	putTrace
 	putLate // the reply may have PutResult.Late
+	// putLocal and putEach say that W is that word. It travels as Quorum, which is the same to a node that knows no regions and ignores
+	// these flags. The pairs of flags for DW, PW and R follow.
+	putLocal
+	putEach
 )
 
 func (m *putMessage) flags() uint64 {
@@ -223,6 +227,14 @@ func (m *putMessage) flags() uint64 {
 	} {
 		if b.on {
 			f |= b.bit
+		}
+	}
+	for i, k := range []int{m.req.W, m.req.DW, m.req.PW, m.req.R} {
+		switch k {
+		case Local:
+			f |= putLocal << (2 * i)
+		case Each:
+			f |= putEach << (2 * i)
 		}
 	}
 	return f
@@ -240,6 +252,9 @@ func (m *putMessage) encode(s vclock.Scope) []byte {
 	e.String(m.req.Key)
 	e.Uint(m.flags())
 	for _, k := range []int{m.req.W, m.req.DW, m.req.PW, m.req.R} {
+		if k == Local || k == Each {
+			k = Quorum
+		}
 		e.Int(int64(k))
 	}
 	e.Int(w.Expiry)
@@ -258,10 +273,16 @@ func decodePut(b []byte, scope func(bucket, key string) vclock.Scope) (m putMess
 	m.epoch, m.budget = d.Uint(), d.Uint()
 	m.req.Bucket, m.req.Key = d.String(maxBucket), d.String(maxKey)
 	flags := d.Uint()
-	for _, k := range []*int{&m.req.W, &m.req.DW, &m.req.PW, &m.req.R} {
+	for i, k := range []*int{&m.req.W, &m.req.DW, &m.req.PW, &m.req.R} {
 		v := d.Int()
 		if *k = int(v); v < AsW || v > maxCount {
 			d.Fail("a number of replicas that none can have")
+		}
+		switch word := flags >> (2 * i); {
+		case word&putLocal != 0:
+			*k = Local
+		case word&putEach != 0:
+			*k = Each
 		}
 	}
 	w.Expiry = d.Int()
@@ -435,7 +456,6 @@ func decodeList(b []byte) (m listMessage, err error) {
 
 // listReply is one replica's page of a listing.
 type listReply struct {
-	node    ring.NodeID
 	entries []ListEntry
 	more    bool
 	gaps    gaps // travels by EndpointListGaps only

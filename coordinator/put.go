@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/crdt"
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/ring"
@@ -67,7 +68,9 @@ func (a *putAttempt) run(ctx context.Context) (PutResult, error) {
 	var last *attemptError
 	var refuser ring.NodeID
 	down := 0
-	for _, id := range c.peers.Nearest(a.epochs, base.Primaries(p)) {
+	from := c.originOf(a.epochs, a.req.asker)
+	primaries := from.coordinators(base, p, a.req.W)
+	for _, id := range c.peers.Nearest(a.epochs, primaries) {
 		var res PutResult
 		var err error
 		switch {
@@ -95,7 +98,7 @@ func (a *putAttempt) run(ctx context.Context) (PutResult, error) {
 			break
 		}
 	}
-	if down == base.NOf(p) && a.req.Sloppy && c.deps.Hints != nil && ctx.Err() == nil {
+	if down == len(primaries) && a.req.Sloppy && c.deps.Hints != nil && from.mayStandIn(base, p) && ctx.Err() == nil {
 		res, err := c.coordinate(ctx, k, a.req, false)
 		if !errors.As(err, &last) {
 			return res, err
@@ -128,9 +131,9 @@ func (e *attemptError) Error() string { return e.failure.word + ": " + e.failure
 
 // noCoordinator reports that no primary took the write.
 func (c *Coordinator) noCoordinator(e *ring.Epochs, p int, req PutRequest, last *attemptError) *QuorumError {
-	primaries := e.Base().Primaries(p)
-	core := newPutCore(putGoal{req.W, req.DW, req.PW}, primaries)
-	for _, id := range primaries {
+	from := c.originOf(e, req.asker)
+	core := newCore(e.Rings()[:1], p, from, req)
+	for _, id := range from.coordinators(e.Base(), p, req.W) {
 		f := failure{word: wordDown, certain: true}
 		if c.peers.Up(e, id) && last != nil {
 			f = last.failure
@@ -144,7 +147,7 @@ func (c *Coordinator) putError(e *ring.Epochs, core *putCore, kind Kind, outcome
 	short := core.missing()
 	return &QuorumError{
 		Kind: kind, Parameter: short.parameter, Required: short.required, Acked: short.got, N: short.n,
-		Replicas: core.outcomes(c.name(e)), Outcome: outcome, Reason: reason,
+		Replicas: core.outcomes(c.name(e)), Outcome: outcome, Reason: aboutRegion(short.region, reason),
 	}
 }
 
@@ -157,7 +160,7 @@ func (c *Coordinator) forward(ctx context.Context, e *ring.Epochs, to ring.NodeI
 	}
 	c.metrics.forwards.Inc()
 	at := req.Trace.Now()
-	req.Trace.Add("forward", to, "")
+	traceCall(req.Trace, "forward", e, to)
 	endpoint, body := m.forwarding(c.scope(e, req.Bucket, req.Key))
 	b, err := c.peers.CallWhileAlive(ctx, to, endpoint, body)
 	if err != nil {
@@ -167,7 +170,8 @@ func (c *Coordinator) forward(ctx context.Context, e *ring.Epochs, to ring.NodeI
 		if f.certain || f.word == wordDown && req.Write.ID.Client {
 			return PutResult{}, &attemptError{f}
 		}
-		core := newCore(e, e.Partition(req.Bucket, req.Key), req)
+		p := e.Partition(req.Bucket, req.Key)
+		core := newCore(peer.QuorumRings(e, p), p, c.originOf(e, req.asker), req)
 		kind := Unavailable
 		if f.word == wordTimeout {
 			kind = Timeout

@@ -34,7 +34,7 @@ type destination struct{ node, target ring.NodeID }
 
 // putCore decides when a write is done: a pure value that is told what became of each place that it was sent to.
 //
-// A write has one group of slots for each live ring, and is done when the goal is met in every one of them: whichever
+// A write has one group of slots for each live ring, and is done when the quorums of every one are met: whichever
 // of the rings a reader goes by, its quorum then meets the write's. A group has one slot for each primary. A primary
 // that is judged down may have a stand-in, a fallback that stores a hint for it; the slot is acked when either holds
 // the write, and counts once, so that W slots of a write and R of a read always share one. Whatever a node answers, and
@@ -45,8 +45,42 @@ type putCore struct {
 }
 
 type putGroup struct {
-	goal  putGoal
 	slots []putSlot
+	// The group needs the quorums in regional, or plain if there are none.
+	plain    [1]writeQuorum
+	regional []writeQuorum
+	// unfilled are the slots for which no fallback was left.
+	unfilled slotSet
+}
+
+func (g *putGroup) quorums() []writeQuorum {
+	if g.regional != nil {
+		return g.regional
+	}
+	return g.plain[:]
+}
+
+// counted returns the slots that count in any quorum. The others get the write, and nobody waits for them.
+func (g *putGroup) counted() (among slotSet) {
+	for _, q := range g.quorums() {
+		among |= q.among
+	}
+	return among
+}
+
+// w is the number of acks that the group needs.
+func (g *putGroup) w() (w int) {
+	for _, q := range g.quorums() {
+		w += q.goal.w
+	}
+	return min(w, len(g.slots))
+}
+
+// uses reports whether a fallback stands in for a primary of the group, or has failed to.
+func (g *putGroup) uses(id ring.NodeID) bool {
+	return slices.ContainsFunc(g.slots, func(s putSlot) bool {
+		return s.standIn.node == id || slices.ContainsFunc(s.replaced, func(p part) bool { return p.node == id })
+	})
 }
 
 type putSlot struct {
@@ -70,7 +104,8 @@ func newPutCore(goal putGoal, groups ...[]ring.NodeID) *putCore {
 	c := &putCore{}
 	c.groups = c.one[:0]
 	for _, primaries := range groups {
-		group := putGroup{goal: goal.among(len(primaries)), slots: make([]putSlot, len(primaries))}
+		group := putGroup{slots: make([]putSlot, len(primaries))}
+		group.plain[0] = writeQuorum{among: firstSlots(len(primaries)), goal: goal.among(len(primaries))}
 		for i, id := range primaries {
 			group.slots[i].primary.node = id
 		}
@@ -147,11 +182,11 @@ func (c *putCore) standIn(at destination) *part {
 	return nil
 }
 
-// wantsStandIn lists the slots of group g whose primary is down and that nobody stands in for.
+// wantsStandIn lists the slots of group g whose primary is down and that nobody stands in for, unless no fallback was left.
 func (c *putCore) wantsStandIn(g int) []int {
 	var out []int
 	for i := range c.groups[g].slots {
-		if c.groups[g].slots[i].wantsStandIn() {
+		if c.groups[g].slots[i].wantsStandIn() && !c.groups[g].unfilled.has(i) {
 			out = append(out, i)
 		}
 	}
@@ -173,9 +208,12 @@ func (s *putSlot) pending() bool {
 	return s.primary.state == pending || s.standIn.node != (ring.NodeID{}) && s.standIn.state == pending
 }
 
-// tally counts what is acked in a group, and what would be if everything that is still pending acked and fsynced.
-func (g *putGroup) tally() (have, could putGoal) {
+// tally counts what is acked among some slots, and what would be if everything that is still pending acked and fsynced.
+func (g *putGroup) tally(among slotSet) (have, could putGoal) {
 	for i := range g.slots {
+		if !among.has(i) {
+			continue
+		}
 		s := &g.slots[i]
 		if s.acked() {
 			have.w++
@@ -202,8 +240,10 @@ func (g *putGroup) tally() (have, could putGoal) {
 // enough reports whether the write is done.
 func (c *putCore) enough() bool {
 	for g := range c.groups {
-		if have, _ := c.groups[g].tally(); !c.groups[g].goal.met(have) {
-			return false
+		for _, q := range c.groups[g].quorums() {
+			if have, _ := c.groups[g].tally(q.among); !q.goal.met(have) {
+				return false
+			}
 		}
 	}
 	return true
@@ -212,19 +252,21 @@ func (c *putCore) enough() bool {
 // impossible reports whether nothing that can still come would make it enough.
 func (c *putCore) impossible() bool {
 	for g := range c.groups {
-		if _, could := c.groups[g].tally(); !c.groups[g].goal.met(could) {
-			return true
+		for _, q := range c.groups[g].quorums() {
+			if _, could := c.groups[g].tally(q.among); !q.goal.met(could) {
+				return true
+			}
 		}
 	}
 	return false
 }
 
-// acks counts the slots that hold the write in the group where they are fewest, and all slots of that group.
+// acks counts the slots that hold the write in the group where they are fewest, and all counted slots of that group.
 func (c *putCore) acks() (acks, n int) {
 	for g := range c.groups {
-		have, _ := c.groups[g].tally()
-		if g == 0 || have.w < acks {
-			acks, n = have.w, len(c.groups[g].slots)
+		among := c.groups[g].counted()
+		if have, _ := c.groups[g].tally(among); g == 0 || have.w < acks {
+			acks, n = have.w, among.len()
 		}
 	}
 	return acks, n
@@ -233,7 +275,7 @@ func (c *putCore) acks() (acks, n int) {
 // late counts the primaries that have not acknowledged the write, in the group where they are most.
 func (c *putCore) late() (late int) {
 	for g := range c.groups {
-		have, _ := c.groups[g].tally()
+		have, _ := c.groups[g].tally(firstSlots(len(c.groups[g].slots)))
 		late = max(late, lateOf(len(c.groups[g].slots)-have.pw, len(c.groups[g].slots)))
 	}
 	return late
@@ -251,43 +293,45 @@ func (c *putCore) anyPending() bool {
 	return false
 }
 
-// shortfall is a parameter that is not reached: what it asks for and what was reached in a group of n slots.
+// shortfall is a parameter that is not reached: what it asks for and what was reached among the n slots of a quorum.
 type shortfall struct {
 	parameter        string
 	required, got, n int
+	region           string // of the quorum
 }
 
 // missing names the parameter that is not reached: first one that cannot be reached any more, in any group.
 func (c *putCore) missing() shortfall {
 	for _, hopeless := range []bool{true, false} {
 		for g := range c.groups {
-			group := &c.groups[g]
-			have, by := group.tally()
-			if !hopeless {
-				by = have
-			}
-			goal, n := group.goal, len(group.slots)
-			switch {
-			case by.w < goal.w:
-				return shortfall{"w", goal.w, have.w, n}
-			case by.pw < goal.pw:
-				return shortfall{"pw", goal.pw, have.pw, n}
-			case by.dw < goal.dw:
-				return shortfall{"dw", goal.dw, have.dw, n}
+			for _, q := range c.groups[g].quorums() {
+				have, by := c.groups[g].tally(q.among)
+				if !hopeless {
+					by = have
+				}
+				switch goal, n := q.goal, q.among.len(); {
+				case by.w < goal.w:
+					return shortfall{"w", goal.w, have.w, n, q.region}
+				case by.pw < goal.pw:
+					return shortfall{"pw", goal.pw, have.pw, n, q.region}
+				case by.dw < goal.dw:
+					return shortfall{"dw", goal.dw, have.dw, n, q.region}
+				}
 			}
 		}
 	}
 	acks, n := c.acks()
-	return shortfall{"w", c.groups[0].goal.w, acks, n}
+	return shortfall{"w", c.groups[0].w(), acks, n, ""}
 }
 
-func (c *putCore) failures() (out []failure) {
+// failedParts returns the parts that have failed in counted slots.
+func (c *putCore) failedParts() (out []part) {
 	for g := range c.groups {
-		for i := range c.groups[g].slots {
-			s := &c.groups[g].slots[i]
+		counted := c.groups[g].counted()
+		for i, s := range c.groups[g].slots {
 			for _, p := range []part{s.primary, s.standIn} {
-				if p.state == failed {
-					out = append(out, p.failure)
+				if p.state == failed && counted.has(i) {
+					out = append(out, p)
 				}
 			}
 		}
@@ -295,16 +339,18 @@ func (c *putCore) failures() (out []failure) {
 	return out
 }
 
-// refuser is a node that refused the write because it was made for another epoch of the layout; zero: none did.
+func (c *putCore) failures() (out []failure) {
+	for _, p := range c.failedParts() {
+		out = append(out, p.failure)
+	}
+	return out
+}
+
+// refuser is a counted node that refused the write because it was made for another epoch of the layout; zero: none did.
 func (c *putCore) refuser() ring.NodeID {
-	for g := range c.groups {
-		for i := range c.groups[g].slots {
-			s := &c.groups[g].slots[i]
-			for _, p := range []part{s.primary, s.standIn} {
-				if p.state == failed && p.failure.word == wordEpoch {
-					return p.node
-				}
-			}
+	for _, p := range c.failedParts() {
+		if p.failure.word == wordEpoch {
+			return p.node
 		}
 	}
 	return ring.NodeID{}

@@ -111,7 +111,7 @@ func (s *putShell) look(ctx context.Context) (got GetResult, begin time.Time, er
 	}
 	req := GetRequest{
 		Bucket: s.key.Bucket, Key: s.key.Key, R: s.req.R, Sloppy: s.req.Sloppy, Trace: s.req.Trace, LastWriteWins: w.LastWriteWins,
-		withNotes: w.ID.Client,
+		withNotes: w.ID.Client, asker: s.req.asker,
 	}
 	begin = s.c.now()
 	got, err = s.c.get(ctx, req)

@@ -20,7 +20,10 @@ func (s *putShell) completeContext(ctx context.Context) {
 		return
 	}
 	own, _ := s.c.ownCopy(s.key, false) // after an error, it lacks all
-	req := GetRequest{Bucket: s.key.Bucket, Key: s.key.Key, R: 1, Anyway: true, withNotes: true, Trace: s.req.Trace}
+	req := GetRequest{
+		Bucket: s.key.Bucket, Key: s.key.Key, R: 1, Anyway: true, Trace: s.req.Trace,
+		withNotes: true, nearOnly: s.req.W == Local, asker: s.req.asker,
+	}
 	for _, d := range seen.Vector {
 		if !own.Object.Context.Covers(d) {
 			req.Seen = append(req.Seen, session.NameOfDot(d))

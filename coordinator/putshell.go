@@ -23,10 +23,9 @@ type putShell struct {
 	// op is what the present round goes by, held by the shell; what follows is that round's. A write has one round, and
 	// another when it was refused because of its epoch: the object is then sent to everybody again, since it must not
 	// count where it may have been dropped since.
-	op   *operation
-	core *putCore
-	// spare are the fallbacks that may still stand in, for each group in its ring's order; none with strict quorums.
-	spare    [][]ring.NodeID
+	op       *operation
+	core     *putCore
+	rings    []*ring.Ring // of the core's groups
 	answers  chan putAnswer
 	sent     []destination
 	attempts int
@@ -51,16 +50,13 @@ type putAnswer struct {
 func (s *putShell) beginRound() {
 	s.attempts++
 	s.key.Partition = s.op.epochs.Partition(s.key.Bucket, s.key.Key) // the bucket may have partitions of its own since
-	s.core = newCore(s.op.epochs, s.key.Partition, s.req)
+	s.rings = peer.QuorumRings(s.op.epochs, s.key.Partition)
+	s.core = newCore(s.rings, s.key.Partition, s.c.originOf(s.op.epochs, s.req.asker), s.req)
+	s.encoded = nil
+	// A slot has at most two answers that were not taken: a stand-in is replaced only after its answer.
 	places := 0
-	s.spare, s.encoded = nil, nil
-	for _, r := range peer.QuorumRings(s.op.epochs, s.key.Partition) {
-		places += r.NOf(s.key.Partition)
-		if s.req.Sloppy && s.c.deps.Hints != nil {
-			spare := standIns(s.op.epochs, r, s.key.Partition)
-			s.spare = append(s.spare, spare)
-			places += len(spare)
-		}
+	for _, r := range s.rings {
+		places += 2 * r.NOf(s.key.Partition)
 	}
 	s.answers = make(chan putAnswer, places)
 	s.sent = make([]destination, 0, len(s.core.groups[0].slots)+1)
@@ -107,11 +103,15 @@ func (s *putShell) noteDown() {
 			}
 		}
 	}
-	for g := range s.spare {
+	if !s.req.Sloppy || s.c.deps.Hints == nil {
+		return
+	}
+	for g := range s.core.groups {
 		for _, i := range s.core.wantsStandIn(g) {
 			for slot := &s.core.groups[g].slots[i]; slot.wantsStandIn(); {
-				id, ok := s.nextSpare(g)
+				id, ok := s.nextStandIn(g, slot.primary.node)
 				if !ok {
+					s.core.groups[g].unfilled |= 1 << i
 					break
 				}
 				s.core.setStandIn(g, i, id)
@@ -120,24 +120,24 @@ func (s *putShell) noteDown() {
 	}
 }
 
-// nextSpare takes the next live fallback of a group; of the base's, this node first, if it is one, since it can mint.
-func (s *putShell) nextSpare(g int) (ring.NodeID, bool) {
-	pick := -1
-	for i, id := range s.spare[g] {
-		if g == 0 && id == s.c.deps.Self {
-			pick = i
-			break
-		}
-		if pick < 0 && s.c.peers.Up(s.op.epochs, id) {
-			pick = i
-		}
+// nextStandIn returns the first live, unused fallback of a group in the primary's region. In the base's group this node comes first,
+// since it can mint.
+//
+// A member that leaves takes no more hints: once it has handed over it may be stopped at any time, and later hints would be gone with it.
+func (s *putShell) nextStandIn(g int, primary ring.NodeID) (ring.NodeID, bool) {
+	e, self := s.op.epochs, s.c.deps.Self
+	region := regionOf(e, primary)
+	fit := func(id ring.NodeID) bool {
+		return regionOf(e, id) == region && !s.core.groups[g].uses(id) && stays(e, id) && s.c.peers.Up(e, id)
 	}
-	if pick < 0 {
-		return ring.NodeID{}, false
+	all := fallbacks(e, s.rings[g], s.key.Partition)
+	if g == 0 && fit(self) && slices.Contains(all, self) {
+		return self, true
 	}
-	id := s.spare[g][pick]
-	s.spare[g] = slices.Concat(s.spare[g][:pick], s.spare[g][pick+1:])
-	return id, true
+	if i := slices.IndexFunc(all, fit); i >= 0 {
+		return all[i], true
+	}
+	return ring.NodeID{}, false
 }
 
 // storeHere merges the object into this node's own copy or its hint for a target.
@@ -427,7 +427,7 @@ func (s *putShell) sendOne(at destination) {
 	}
 	s.sent = append(s.sent, at)
 	if at.target == (ring.NodeID{}) {
-		s.req.Trace.Add("send", at.node, "")
+		traceCall(s.req.Trace, "send", s.op.epochs, at.node)
 	} else if s.req.Trace != nil {
 		s.req.Trace.Add("hint", at.node, "for "+s.name(at.target))
 	}

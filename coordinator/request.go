@@ -20,6 +20,7 @@ const (
 )
 
 // count is how many of n replicas a number or a word asks for. A number above n is n: a ring has no more to give.
+// The caller has chosen the n replicas for Local and Each; see origin.
 func count(k, n int) int {
 	switch k {
 	case Quorum, Local, Each:
@@ -41,9 +42,9 @@ type PutRequest struct {
 	// read of R replicas sees.
 	HasContext bool
 
-	W  int // acks to wait for, from distinct nodes: 1..N, Quorum or All
-	DW int // of those, how many must have fsynced: 0..W, or AsW
-	PW int // of those, how many must be primaries: 0..N
+	W  int // acks to wait for, from distinct nodes: 1..N or a word
+	DW int // of those, how many must have fsynced: 0..W or a word
+	PW int // of those, how many must be primaries: 0..N or a word
 	R  int // replicas to read where the write must look first (a delete without context, a client write id): as GetRequest.R
 	// Sloppy lets fallbacks stand in for primaries that are down.
 	Sloppy bool
@@ -52,6 +53,7 @@ type PutRequest struct {
 	Trace      *Trace // nil: not recorded
 
 	typed *typedWrite // set by Change; Write then has only ID, Expiry and Deleted
+	asker ring.NodeID // the node that the client asked, if it has forwarded the write
 }
 
 // PutResult is a write that W replicas hold.
@@ -60,8 +62,8 @@ type PutResult struct {
 	Object vclock.Object
 	// Coordinator minted the write.
 	Coordinator ring.NodeID
-	Acks, N     int
-	// Late is how many primaries had not acknowledged the write yet, or were down; session.OnlyHints: all.
+	Acks, N     int // of the primaries that the write counted: with Local, those of one region
+	// Late is how many primaries of all regions had not acknowledged the write yet, or were down; session.OnlyHints: all.
 	Late int
 	// Repeated: the same request (by its client write id) had been applied before; nothing was minted.
 	Repeated bool
@@ -70,8 +72,8 @@ type PutResult struct {
 // GetRequest is a client's read of one key.
 type GetRequest struct {
 	Bucket, Key string
-	R           int // replicas to hear from: 1..N, Quorum or All
-	PR          int // of those, how many must be primaries: 0..N
+	R           int // replicas to hear from: 1..N or a word
+	PR          int // of those, how many must be primaries: 0..N or a word
 	Sloppy      bool
 	// LastWriteWins is the bucket's policy: a degraded read is answered only if it leaves a value to show.
 	LastWriteWins bool
@@ -83,16 +85,18 @@ type GetRequest struct {
 	// Anyway: what was heard is returned as degraded even if it may lack what the session has seen. It is not for a client to see.
 	Anyway bool
 
-	noRepair  bool // replicas that are behind are left as they are
-	withNotes bool // the result has the notes of all replicas that are heard
-	ofListing bool // the read judges a listed key, which it may do in a strong bucket, too
+	noRepair  bool        // replicas that are behind are left as they are
+	withNotes bool        // the result has the notes of all replicas that are heard
+	ofListing bool        // the read judges a listed key, which it may do in a strong bucket, too
+	nearOnly  bool        // the read asks only the primaries that Local counts, whatever R and Seen are
+	asker     ring.NodeID // as in PutRequest
 }
 
 // GetResult is the merge of what at least R replicas hold; its Object is zero when the key was never written. The
 // caller judges deletion, expiry and the bucket's policy with Object.Answer.
 type GetResult struct {
 	Object  vclock.Object
-	Acks, N int
+	Acks, N int // N counts the primaries that R was of: with Local, those of one region
 	// Degraded: fewer than R replicas were heard, since the others are down and no fallback holds a hint for the key.
 	// What was found is shown; it may be stale. Never with strict quorums, and never to say that there is nothing.
 	Degraded bool
@@ -109,7 +113,8 @@ type ListRequest struct {
 	After          string // only keys after this one; "" from the start
 	Limit          int    // at most so many keys
 	R              int    // replicas to hear from for each partition: as GetRequest.R
-	AtLeast        int    // so many, or all, if R comes to fewer: a session counts replicas, and the bucket's n may change meanwhile
+	PR             int    // if more than R, so many of the primaries that R counts; only primaries list keys
+	AtLeast        int    // so many of all regions, or all, if R comes to fewer: a session counts replicas, and the bucket's n may change meanwhile
 	LastWriteWins  bool   // the bucket's policy, to judge which keys are live
 }
 

@@ -94,7 +94,7 @@ func (s *putShell) keepSample() {
 		return
 	}
 	group := &s.core.groups[0]
-	w := staleness.Write{Coordinator: s.c.deps.Self, W: group.goal.w}
+	w := staleness.Write{Coordinator: s.c.deps.Self, W: group.w()}
 	for i := range group.slots {
 		slot := &group.slots[i]
 		r := staleness.Replica{Node: slot.primary.node}
@@ -126,7 +126,7 @@ func (s *putShell) noteAnswered() {
 	}
 	known.mu.Lock()
 	defer known.mu.Unlock()
-	known.answered.add(answeredWrite{s.minted, now, s.core.groups[0].goal.w}, maxAnswered)
+	known.answered.add(answeredWrite{s.minted, now, s.core.groups[0].w()}, maxAnswered)
 }
 
 // age is how long ago this node answered a write that it had minted. One that it has forgotten was answered at about the time of its

@@ -114,6 +114,7 @@ func (c *Coordinator) serveForwarded(ctx context.Context, from ring.NodeID, body
 		ctx, cancel = context.WithTimeout(ctx, time.Duration(m.budget)*time.Millisecond)
 		defer cancel()
 	}
+	m.req.asker = from
 	res, err := c.coordinate(ctx, k, m.req, true)
 	c.metrics.done(opPut, err)
 	reply := putReply{result: res, late: m.late, trace: m.req.Trace.Events()}

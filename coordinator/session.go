@@ -46,6 +46,10 @@ func (s *getShell) heed(ctx context.Context, req *GetRequest) (lacking bool, err
 	if len(s.unseen()) > 0 {
 		s.trace.Add("session", s.c.deps.Self, "the client has seen more")
 		err = s.widen(ctx)
+		if s.region != "" && !req.nearOnly && ctx.Err() == nil && len(s.unseen()) > 0 {
+			s.addFarPrimaries()
+			err = s.widen(ctx)
+		}
 	}
 	primaries, _, _ := s.core.count()
 	// What has no name in the session is with one of so many primaries. A hint does not count: it has only what came while its
@@ -121,20 +125,33 @@ func deliveredSince(seen []session.Name, n int) []session.Name {
 	return seen
 }
 
-// widen asks all primaries, and then the fallbacks, until the answer knows what the client has seen.
+// addFarPrimaries lifts a local read's limit to its region.
+func (s *getShell) addFarPrimaries() {
+	s.trace.Add("session", s.c.deps.Self, aboutRegion(s.region, "no node that answers has it"))
+	first := len(s.core.replicas)
+	for _, id := range s.c.peers.Nearest(s.epochs, s.ring.Primaries(s.key.Partition)) {
+		if s.epochs.RegionOf(id) != s.region {
+			s.core.replicas = append(s.core.replicas, getReplica{node: id})
+		}
+	}
+	s.leaveOutDown(first)
+	s.region, s.n = "", s.ring.NOf(s.key.Partition)
+}
+
+// widen asks all primaries of the read's region, and then the fallbacks, until the answer knows what the client has seen.
 func (s *getShell) widen(ctx context.Context) error {
 	asked := s.core.r
-	s.core.r, s.widened = s.ring.NOf(s.key.Partition), true
+	s.core.r, s.widened = s.n, true
 	defer func() { s.core.r = asked }()
 	err := s.run(ctx)
 	if s.c.deps.Hints != nil && len(s.unseen()) > 0 {
-		s.fallbacks = slices.Clone(s.fallbacks)
+		ids := s.fallbacks()
 		for _, r := range s.core.replicas {
 			if !r.fallback && r.state == acked { // it may have been a fallback until the members changed, and have hints, too
-				s.fallbacks = append(s.fallbacks, r.node)
+				ids = append(ids, r.node)
 			}
 		}
-		s.askFallbacks()
+		s.askFallbacks(ids)
 		err = s.run(ctx)
 	}
 	return err

@@ -20,6 +20,18 @@ type TraceEvent = peer.TraceEvent
 // NewTrace begins a trace now.
 func NewTrace() *Trace { return peer.NewTrace() }
 
+// traceCall records a call to another node, with the node's region if there are several.
+func traceCall(t *Trace, kind string, e *ring.Epochs, to ring.NodeID) {
+	if t == nil {
+		return
+	}
+	detail := ""
+	if e.Regional() {
+		detail = "region " + e.RegionOf(to)
+	}
+	t.Add(kind, to, detail)
+}
+
 func (s *getShell) traceAnswer(node ring.NodeID, a answer) {
 	if s.trace == nil {
 		return
@@ -39,6 +51,9 @@ func (s *getShell) traceAnswer(node ring.NodeID, a answer) {
 // asking says what a replica is asked for, and why it and not another.
 func (s *getShell) asking(mode readMode, where peer.Locality, to ring.NodeID) string {
 	text := mode.String()
+	if s.epochs.Regional() {
+		text += ", region " + s.epochs.RegionOf(to)
+	}
 	if where != peer.AtNoZone {
 		text += ", " + string(where) + " zone"
 	}

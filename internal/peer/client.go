@@ -14,6 +14,8 @@ type Options struct {
 	Caller Caller
 	// Alive reports whether gossip holds a node for alive.
 	Alive func(ring.NodeID) bool
+	// Epochs returns the live epochs, or nil while there is no layout.
+	Epochs func() *ring.Epochs
 	// Ping names an endpoint that answers at once, without the disk.
 	Ping string
 	// Called counts a call. Pings are not counted.
@@ -44,8 +46,15 @@ func NewClient(life context.Context, o Options) *Client {
 }
 
 // Alive reports whether a node is worth asking: gossip holds it for alive, and it is not suspected.
+//
+// With several regions, only the suspicion counts for a member of this node's region. During a cut, far nodes spread that it is dead.
 func (c *Client) Alive(id ring.NodeID) bool {
-	return id == c.opt.Self || c.opt.Alive(id) && !c.suspicion.suspected(id)
+	return id == c.opt.Self || (c.opt.Alive(id) || c.near(id)) && !c.suspicion.suspected(id)
+}
+
+func (c *Client) near(id ring.NodeID) bool {
+	e := c.opt.Epochs()
+	return e != nil && c.Place(e).near(e, id)
 }
 
 // Up is Alive for a member of the live epochs. A member that was removed is never up.
@@ -115,6 +124,12 @@ func (c *Client) recordOutcome(to ring.NodeID, err error) {
 // ping returns nil if another node lives. A node that refuses the ping lives: it is overloaded, or it is stopping and
 // finishes what it has begun.
 func (c *Client) ping(ctx context.Context, id ring.NodeID) error {
+	limit := pingTimeout
+	if e := c.opt.Epochs(); e != nil && c.Place(e).far(e, id) {
+		limit = farPingTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
 	_, err := c.opt.Caller.Call(ctx, id, c.opt.Ping, nil)
 	if Overloaded(err) && !NotSent(err) {
 		return nil

@@ -12,6 +12,9 @@ import (
 // less than a client would notice.
 const zoneEdge = 10 * time.Millisecond
 
+// regionEdge puts live nodes of other regions behind all live nodes of this one.
+const regionEdge = time.Hour
+
 // Locality says where a node is, seen from this one.
 type Locality string
 
@@ -19,17 +22,18 @@ type Locality string
 const (
 	AtSelf   Locality = "self"
 	AtOwn    Locality = "own"     // another node of this node's zone
-	AtOther  Locality = "other"   // a node of another zone, or of none
+	AtOther  Locality = "other"   // a node of another zone or region, or of no zone
 	AtNoZone Locality = "no zone" // this node names no zone
 )
 
 // Nearest returns the primaries in the order in which to ask them. This node comes first. The live nodes follow by their
-// recent latency, with a handicap for other zones. Nodes that are down come last.
+// recent latency, with a handicap for other zones, and those of other regions after all others.
+// Nodes that are down come last.
 func (c *Client) Nearest(e *ring.Epochs, primaries []ring.NodeID) []ring.NodeID {
 	out := slices.Clone(primaries)
 	rank := make([]time.Duration, 0, ring.MaxN) // stays on the stack, unless the primaries of several epochs are more
 	rank = slices.Grow(rank, len(out))[:len(out)]
-	own := c.Zone(e)
+	own := c.Place(e)
 	for i, id := range out {
 		switch {
 		case id == c.opt.Self:
@@ -41,6 +45,9 @@ func (c *Client) Nearest(e *ring.Epochs, primaries []ring.NodeID) []ring.NodeID 
 			if LocalityOf(e, own, id) == AtOther {
 				rank[i] += zoneEdge
 			}
+			if own.far(e, id) {
+				rank[i] += regionEdge
+			}
 		}
 		for j := i; j > 0 && rank[j-1] > rank[j]; j-- { // an insertion sort: there are few
 			rank[j-1], rank[j] = rank[j], rank[j-1]
@@ -50,18 +57,37 @@ func (c *Client) Nearest(e *ring.Epochs, primaries []ring.NodeID) []ring.NodeID 
 	return out
 }
 
-// Zone returns this node's zone. It is empty if the node has none, or is no member.
-func (c *Client) Zone(e *ring.Epochs) string {
-	m, _ := e.Member(c.opt.Self)
-	return m.Zone
+// Place is where a node stands.
+type Place struct {
+	zone   string
+	region string // "" in a cluster of one region
 }
 
-// LocalityOf returns where another node is, seen from a zone.
-func LocalityOf(e *ring.Epochs, own string, id ring.NodeID) Locality {
-	if own == "" {
+// Place returns where this node stands. It is the zero Place if the node is no member.
+func (c *Client) Place(e *ring.Epochs) Place {
+	m, member := e.Member(c.opt.Self)
+	if member && e.Regional() {
+		return Place{m.Zone, m.RegionName()}
+	}
+	return Place{zone: m.Zone}
+}
+
+// far reports whether another member is in another region. In a cluster of one region, no member is far or near.
+func (p Place) far(e *ring.Epochs, id ring.NodeID) bool {
+	return p.region != "" && e.RegionOf(id) != p.region
+}
+
+// near reports whether another member is in the same one of several regions.
+func (p Place) near(e *ring.Epochs, id ring.NodeID) bool {
+	return p.region != "" && e.RegionOf(id) == p.region
+}
+
+// LocalityOf returns where another node is, seen from a place. Zones of two regions differ even if their names are the same.
+func LocalityOf(e *ring.Epochs, own Place, id ring.NodeID) Locality {
+	if own.zone == "" {
 		return AtNoZone
 	}
-	if m, _ := e.Member(id); m.Zone == own {
+	if m, _ := e.Member(id); m.Zone == own.zone && !own.far(e, id) {
 		return AtOwn
 	}
 	return AtOther

@@ -9,16 +9,17 @@ import (
 )
 
 const (
-	pingTimeout  = 500 * time.Millisecond
-	pingPause    = 200 * time.Millisecond
-	pingMaxPause = 500 * time.Millisecond // a ping costs little, and each pause may keep requests refused
+	pingTimeout    = 500 * time.Millisecond
+	farPingTimeout = 2 * time.Second // between regions, a ping may wait behind large values
+	pingPause      = 200 * time.Millisecond
+	pingMaxPause   = 500 * time.Millisecond // a ping costs little, and each pause may keep requests refused
 )
 
 // suspicion holds the peers that do not answer. A peer is suspected if its connection cannot be made, or if it misses two
 // pings. It stays suspected until it answers, and requests do not wait for it meanwhile.
 type suspicion struct {
-	ping func(ctx context.Context, id ring.NodeID) error
-	run  func(func(ctx context.Context)) // starts a goroutine that the owner waits for
+	ping func(ctx context.Context, id ring.NodeID) error // has a time limit of its own
+	run  func(func(ctx context.Context))                 // starts a goroutine that the owner waits for
 
 	mu       sync.Mutex
 	suspects map[ring.NodeID]bool
@@ -82,10 +83,7 @@ func (s *suspicion) doubt(id ring.NodeID) {
 func (s *suspicion) watch(ctx context.Context, id ring.NodeID) {
 	pause := pingPause
 	for failures := 0; ctx.Err() == nil; failures++ {
-		pctx, cancel := context.WithTimeout(ctx, pingTimeout)
-		err := s.ping(pctx, id)
-		cancel()
-		if err == nil {
+		if s.ping(ctx, id) == nil {
 			break
 		}
 		if failures == 1 {

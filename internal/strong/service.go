@@ -82,7 +82,8 @@ func New(d Deps) *Service {
 	life, stop := context.WithCancel(context.Background())
 	s := &Service{deps: d, ballots: newBallots(), metrics: newMetrics(d.Registry), stop: stop}
 	s.peers = peer.NewClient(life, peer.Options{
-		Self: d.Self, Caller: d.Peers, Alive: d.View.Alive, Ping: EndpointPing, Called: func(string) {}, Go: s.work.Go,
+		Self: d.Self, Caller: d.Peers, Alive: d.View.Alive, Epochs: d.View.Epochs, Ping: EndpointPing,
+		Called: func(string) {}, Go: s.work.Go,
 	})
 	s.fence = peer.Fence{Self: d.Self, View: d.View, Log: d.Log, Go: s.work.Go}
 	return s
