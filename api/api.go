@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -68,7 +69,7 @@ type Options struct {
 	MaxInFlight    int           // requests worked on at once; 1024
 	MaxHeld        int           // bytes of results that a batch holds while its client still sends; 32 MiB
 	Durability     string        // Fsync or OS; Fsync
-	R, W           string        // a number, one, quorum or all, where neither request nor bucket says; quorum
+	R, W           string        // a number or a word, where neither request nor bucket says; local
 
 	Required bool   // clients need credentials, except for /livez and /readyz; see also RequireCredentials
 	Exposed  string // a warning, if this node asks for no credentials and nobody has decided so
@@ -90,8 +91,8 @@ func (o Options) withDefaults() Options {
 	o.MaxHeld = cmp.Or(o.MaxHeld, 32<<20)
 	o.Durability = cmp.Or(o.Durability, Fsync)
 	o.Audit = cmp.Or(o.Audit, AuditChanges)
-	o.R = cmp.Or(o.R, "quorum")
-	o.W = cmp.Or(o.W, "quorum")
+	o.R = cmp.Or(o.R, "local")
+	o.W = cmp.Or(o.W, "local")
 	o.BodyTimeout = cmp.Or(o.BodyTimeout, web.BodyTimeout)
 	o.GoneGrace = cmp.Or(o.GoneGrace, time.Second)
 	return o
@@ -99,7 +100,7 @@ func (o Options) withDefaults() Options {
 
 func (o Options) validate() error {
 	for name, s := range map[string]string{"R": o.R, "W": o.W} {
-		if _, err := web.ParseQuorum(s, ring.MaxN); err != nil {
+		if _, err := (web.Replicas{N: ring.MaxN}).ParseQuorum(strings.ToLower(name), s); err != nil {
 			return fmt.Errorf("api: option %s: %w", name, err)
 		}
 	}

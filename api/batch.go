@@ -91,15 +91,14 @@ func (in batchInput) read() ([]byte, error) {
 
 // mostReplicas returns the highest number of replicas that a key has of any bucket that the client may read.
 func (a *api) mostReplicas(c sender) replicas {
-	r := a.deps.Cluster.Ring()
-	most := r.N()
-	for _, b := range r.Layout().Buckets {
-		if c.must(access.Read, b.Bucket) == nil {
-			first, _ := r.PartitionsOf(b.Bucket)
-			most = max(most, r.NOf(first))
+	e := a.epochs()
+	most := replicasOf(e, "", a.deps.Self)
+	for _, b := range e.Reading().Layout().Buckets {
+		if n := replicasOf(e, b.Bucket, a.deps.Self); n.n > most.n && c.must(access.Read, b.Bucket) == nil {
+			most = n
 		}
 	}
-	return replicas{most, most}
+	return most
 }
 
 func (a *api) checkBatch(q web.Query, n replicas) *web.Problem {

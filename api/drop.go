@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"strconv"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -17,9 +18,14 @@ const (
 	dropWorkers = 64
 )
 
-// dropQuery are the parameters of the listing and the deletes of a drop, whatever the bucket's r and w are.
-func dropQuery(timeout time.Duration) web.Query {
-	return web.Query{{Name: "r", Value: "quorum"}, {Name: "w", Value: "quorum"}, {Name: "timeout", Value: timeout.String()}}
+// dropQuery are the parameters of the listing and the deletes of a drop, whatever the bucket's r and w are. A drop finds the keys of
+// every region, and deletes them in every region.
+func dropQuery(t target, timeout time.Duration) web.Query {
+	r := "quorum"
+	if meets := t.meetingAll(); meets.Word != coordinator.Quorum && !t.Strong {
+		r = strconv.Itoa(meets.Count)
+	}
+	return web.Query{{Name: "r", Value: r}, {Name: "w", Value: "each"}, {Name: "timeout", Value: timeout.String()}}
 }
 
 // droppedJSON is the answer to a DELETE of a bucket.
@@ -45,7 +51,7 @@ func (a *api) dropBucket(w http.ResponseWriter, r *http.Request, q web.Query) *w
 	if p != nil {
 		return p
 	}
-	each := dropQuery(l.Timeout)
+	each := dropQuery(t, l.Timeout)
 	c, p := a.reading(each, t.Props, t.replicas)
 	if p != nil {
 		return p

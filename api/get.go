@@ -24,12 +24,12 @@ func (a *api) get(w http.ResponseWriter, r *http.Request, q web.Query) *web.Prob
 	if p != nil {
 		return p
 	}
-	if c.session, p = sessionOf(r, q, t.Props.Session); p != nil {
+	if c.session, p = t.sessionOf(r, q); p != nil {
 		return p
 	}
 	if c.chosen {
 		if !a.seesPrimaries(t) {
-			c.R = majorityOf(t.n)
+			c.R = t.meetingAll()
 		}
 		w.Header().Set(headerR, strconv.Itoa(c.R.Count))
 	}

@@ -81,7 +81,7 @@ func (a *api) listingOf(w http.ResponseWriter, r *http.Request, q web.Query) (l 
 	if p != nil {
 		return l, p
 	}
-	s, p := sessionOf(r, q, t.Props.Session)
+	s, p := t.sessionOf(r, q)
 	if p != nil {
 		return l, p
 	}

@@ -79,7 +79,7 @@ func TestList(t *testing.T) {
 		t.Errorf("listed with R=%d", got)
 	}
 	w.want(200, "GET", "/kv/b?pr=3&sloppy=false", "")
-	if got := w.kv.lists[len(w.kv.lists)-1].R; got != 3 {
+	if got := w.kv.lastList().AtLeast; got != 3 {
 		t.Errorf("pr=3 listed with R=%d", got)
 	}
 	link := w.want(200, "GET", "/kv/b?limit=2&prefix=k", "").Header().Get("Link")

@@ -3,7 +3,6 @@ package api
 import (
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
@@ -37,44 +36,6 @@ func untraced(q web.Query) *web.Problem {
 	return web.NewProblem(http.StatusNotImplemented, "not-implemented", "trace is available for requests of one key only").About("trace")
 }
 
-// askedFor returns the quorum that s names. It is k replicas now.
-func askedFor(s string, k int) kv.Quorum {
-	switch strings.ToLower(s) {
-	case "quorum":
-		return kv.Quorum{Count: k, Word: coordinator.Quorum}
-	case "all":
-		return kv.Quorum{Count: k, Word: coordinator.All}
-	}
-	return kv.Quorum{Count: k, Word: k}
-}
-
-func majorityOf(n int) kv.Quorum { return kv.Quorum{Count: n/2 + 1, Word: coordinator.Quorum} }
-
-// quorum resolves r or w: the request's, else the bucket's, else the node's. A request's that does not fit N is its
-// client's fault; another's is nobody's that could be corrected by asking differently. While a bucket's n is being
-// changed its properties may be for the old one or for the new one.
-func (n replicas) quorum(q web.Query, name, bucket, node string) (kv.Quorum, *web.Problem) {
-	if s, given := q.Get(name); given {
-		k, err := web.ParseQuorum(s, n.n)
-		if err != nil {
-			return kv.Quorum{}, web.BadParameter(name, name+"="+err.Error())
-		}
-		return askedFor(s, k), nil
-	}
-	from, s := "the bucket's properties", bucket
-	if s == "" {
-		from, s = "the node's settings", node
-	}
-	k, err := web.ParseQuorum(s, n.n)
-	if number, bad := web.ParseQuorum(s, n.most()); err != nil && bad == nil {
-		return kv.Quorum{Count: n.n, Word: number}, nil
-	}
-	if err != nil {
-		return kv.Quorum{}, web.NewProblem(http.StatusServiceUnavailable, "quorum-unavailable", name+" of "+from+" cannot be met: "+err.Error()).About(name)
-	}
-	return askedFor(s, k), nil
-}
-
 // maxStaleness bounds the parameter max_staleness.
 const maxStaleness = time.Hour
 
@@ -98,12 +59,12 @@ func (a *api) reading(q web.Query, props buckets.Properties, n replicas) (c read
 		if _, given := q.Get("r"); given {
 			return c, web.BadParameter("max_staleness", "max_staleness chooses r; give one of them")
 		}
-		c.R, c.chosen = majorityOf(n.n), true
+		c.R, c.chosen = n.meetingAll(), true
 		if r, ok := a.admin.LeastR(within, n.n); ok {
 			c.R = kv.Quorum{Count: r, Word: r}
 		}
 	}
-	if c.PR, p = q.Number("pr", 0, 0, n.n); p != nil {
+	if c.PR, p = n.primaries(q, "pr", c.R); p != nil {
 		return c, p
 	}
 	if c.Sloppy, p = q.Boolean("sloppy", true); p != nil {
@@ -126,7 +87,7 @@ func (a *api) writing(q web.Query, props buckets.Properties, n replicas) (c writ
 	if c.DW, p = a.durable(q, c.W.Count); p != nil {
 		return c, p
 	}
-	if c.PW, p = q.Number("pw", 0, 0, n.n); p != nil {
+	if c.PW, p = n.primaries(q, "pw", c.W); p != nil {
 		return c, p
 	}
 	if c.R, p = n.quorum(q, "r", props.R, a.opt.R); p != nil {

@@ -70,14 +70,14 @@ func TestTraceIsOfOneKey(t *testing.T) {
 }
 
 func TestQuorums(t *testing.T) {
-	const quorum, all, asW = coordinator.Quorum, coordinator.All, coordinator.AsW
+	const local, quorum, all, asW = coordinator.Local, coordinator.Quorum, coordinator.All, coordinator.AsW
 	for _, c := range []struct {
 		query, bucket string
 		opt           Options
 		w, dw, pw     int
 		sloppy        bool
 	}{
-		{"", "", Options{}, quorum, asW, 0, true},
+		{"", "", Options{}, local, asW, 0, true},
 		{"w=1", "", Options{}, 1, asW, 0, true},
 		{"W=all", "", Options{}, all, asW, 0, true},
 		{"w=ONE", "", Options{}, 1, asW, 0, true},
@@ -87,15 +87,15 @@ func TestQuorums(t *testing.T) {
 		{"w=1", "all", Options{}, 1, asW, 0, true},
 		{"", "", Options{W: "1"}, 1, asW, 0, true},
 		{"", "2", Options{W: "1"}, 2, asW, 0, true},
-		{"", "", Options{Durability: OS}, quorum, 0, 0, true},
-		{"dw=0", "", Options{Durability: OS}, quorum, 0, 0, true},
+		{"", "", Options{Durability: OS}, local, 0, 0, true},
+		{"dw=0", "", Options{Durability: OS}, local, 0, 0, true},
 	} {
 		w := newWorld(t, c.opt)
 		if c.bucket != "" {
 			w.want(200, "PUT", "/buckets/b", `{"w":"`+c.bucket+`"}`)
 		}
 		w.put("/kv/b/k?"+c.query, "v")
-		if got := w.kv.lastPut(); got.W != c.w || got.DW != c.dw || got.PW != c.pw || got.Sloppy != c.sloppy || got.R != quorum {
+		if got := w.kv.lastPut(); got.W != c.w || got.DW != c.dw || got.PW != c.pw || got.Sloppy != c.sloppy || got.R != local {
 			t.Errorf("?%s with bucket %q and %+v: w=%d dw=%d pw=%d sloppy=%v r=%d", c.query, c.bucket, c.opt, got.W, got.DW, got.PW, got.Sloppy, got.R)
 		}
 	}
@@ -156,12 +156,12 @@ func FuzzQuery(f *testing.F) {
 		if given, _ := url.ParseQuery(raw); len(given) != len(q) {
 			t.Fatalf("%q: %d parameters, of which %d were read", raw, len(given), len(q))
 		}
-		if c, p := a.writing(q, buckets.Properties{}, replicas{3, 3}); p == nil {
+		if c, p := a.writing(q, buckets.Properties{}, replicas{n: 3, next: 3}); p == nil {
 			if c.W.Count < 1 || c.W.Count > 3 || c.DW < 0 && c.DW != coordinator.AsW || c.DW > c.W.Count || c.PW < 0 || c.PW > 3 || c.timeout <= 0 || c.timeout > web.MaxTimeout || c.TTL < 0 || c.TTL > buckets.MaxTTL {
 				t.Fatalf("%q gave %+v", raw, c)
 			}
 		}
-		if c, p := a.reading(q, buckets.Properties{}, replicas{3, 3}); p == nil {
+		if c, p := a.reading(q, buckets.Properties{}, replicas{n: 3, next: 3}); p == nil {
 			if c.R.Count < 1 || c.R.Count > 3 || c.PR < 0 || c.PR > 3 || c.timeout < time.Millisecond || c.timeout > web.MaxTimeout {
 				t.Fatalf("%q gave %+v", raw, c)
 			}

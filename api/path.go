@@ -8,30 +8,12 @@ import (
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/kv"
-	"github.com/dunlindb/dunlin/ring"
 )
 
 // target is the bucket of a request, and the key where it has one, with one snapshot of what applies to them.
 type target struct {
 	kv.Target
 	replicas
-}
-
-// replicas are the numbers of replicas of a bucket's keys.
-type replicas struct {
-	n    int // that reads go by
-	next int // that has been decided: another one while the bucket's n is being changed
-}
-
-// most is what a setting may ask for that was made for either.
-func (n replicas) most() int { return max(n.n, n.next) }
-
-func replicasOf(e *ring.Epochs, bucket string) replicas {
-	of := func(r *ring.Ring) int {
-		p, _ := r.PartitionsOf(bucket)
-		return r.NOf(p)
-	}
-	return replicas{of(e.Reading()), of(e.Newest())}
 }
 
 // keyOf reads the key of a path: everything after the bucket's slash, percent-decoded once.
@@ -60,7 +42,7 @@ func (a *api) target(bucket, key string) (target, *web.Problem) {
 	if e == nil {
 		return t, web.NewProblem(http.StatusServiceUnavailable, "not-ready", "no layout is known yet")
 	}
-	t.Ring, t.replicas = e.Reading(), replicasOf(e, bucket)
+	t.Ring, t.replicas = e.Reading(), replicasOf(e, bucket, a.deps.Self)
 	if t.Strong = e.Base().Strong(bucket); t.Strong {
 		t.Props = buckets.Properties{R: "quorum", W: "quorum", TTL: t.Props.TTL, Session: t.Props.Session} // it ignores the others
 	} else if e.Newest().Strong(bucket) {

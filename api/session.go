@@ -1,7 +1,9 @@
 package api
 
 import (
+	"cmp"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -18,6 +20,7 @@ const (
 
 	cookieSession  = "dunlin"  // the client wants a session
 	cookieName     = "dunlin." // followed by the first text of a name
+	serialMark     = "~"       // begins the serial number of a name's cookie, which it has with several regions
 	wordMajority   = "quorum"
 	wordAll        = "all"
 	sessionSeconds = 3600
@@ -33,14 +36,24 @@ var hearsWords = map[session.Hears]string{session.Majority: wordMajority, sessio
 // clientSession is the session of a request.
 type clientSession struct {
 	session.Session
-	until    int64 // when its reads no longer hear more replicas, in Unix seconds
+	until    int64  // when its reads no longer hear more replicas, in Unix seconds
+	serial   uint64 // the highest of the cookies
 	byHeader bool
 	marked   bool // the client has the cookie for sessions
 	secure   bool // the client uses HTTPS
 }
 
-// sessionOf returns the session of a request; nil: it has none. always: each client of the bucket has one.
-func sessionOf(r *http.Request, q web.Query, always bool) (*clientSession, *web.Problem) {
+// sessionOf returns the session of a request; nil: it has none.
+func (t target) sessionOf(r *http.Request, q web.Query) (*clientSession, *web.Problem) {
+	s, p := parseSession(r, q, t.Props.Session)
+	if s != nil && t.regional() {
+		s.Regional, s.Hears = true, session.AsAsked
+	}
+	return s, p
+}
+
+// parseSession reads the header or the cookies of a session. always: each client of the bucket has one.
+func parseSession(r *http.Request, q web.Query, always bool) (*clientSession, *web.Problem) {
 	text, given, p := oneHeader(r.Header, headerSession)
 	if p != nil {
 		return nil, p
@@ -54,17 +67,36 @@ func sessionOf(r *http.Request, q web.Query, always bool) (*clientSession, *web.
 	}
 	s := &clientSession{secure: overHTTPS(r)}
 	if cookies := r.Header["Cookie"]; len(cookies) > 0 && strings.Contains(strings.Join(cookies, ";"), cookieSession) {
-		for _, c := range r.Cookies() {
-			s.marked = s.marked || c.Name == cookieSession
-			if name, ours := strings.CutPrefix(c.Name, cookieName); ours {
-				s.take(name, c.Value) // a cookie that cannot be read is none
-			}
-		}
+		s.takeCookies(r.Cookies())
 	}
 	if _, said := q.Get("session"); said && !wanted || !wanted && !s.marked && len(s.Names) == 0 && s.Hears == session.AsAsked {
 		return nil, nil
 	}
 	return s, nil
+}
+
+// takeCookies adds the items of a session, the oldest first. Clients send cookies in any order: curl begins with the newest.
+func (s *clientSession) takeCookies(cookies []*http.Cookie) {
+	slices.SortStableFunc(cookies, func(a, b *http.Cookie) int { return cmp.Compare(serialOf(a), serialOf(b)) })
+	for _, c := range cookies {
+		s.marked = s.marked || c.Name == cookieSession
+		if name, ours := strings.CutPrefix(c.Name, cookieName); ours {
+			value, _, _ := strings.Cut(c.Value, serialMark)
+			if s.take(name, value) { // a cookie that cannot be read is none
+				s.serial = serialOf(c)
+			}
+		}
+	}
+}
+
+// serialOf returns the serial number at the end of a cookie's value, or 0.
+func serialOf(c *http.Cookie) uint64 {
+	_, text, has := strings.Cut(c.Value, serialMark)
+	if !has {
+		return 0
+	}
+	serial, _ := strconv.ParseUint(text, 36, 40) // 0, or the highest number, if the client has changed it
+	return serial
 }
 
 // overHTTPS reports whether the client uses HTTPS, to this node or to a proxy. A client that lies about it only restricts its own cookies.
@@ -154,6 +186,9 @@ func (s *clientSession) cookies(c session.Change) (out []string) {
 	attributes += "; Max-Age=" + strconv.Itoa(sessionSeconds)
 	for _, n := range c.Set {
 		name, value := n.Text()
+		if s.Regional { // the session forgets its oldest names, so it must know their order
+			value += serialMark + strconv.FormatUint(s.serial+1, 36)
+		}
 		out = append(out, cookieName+name+"="+value+attributes)
 	}
 	if word := hearsWords[c.Hears]; word != "" { // lasts as long as the latest name that it stands for

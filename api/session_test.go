@@ -185,7 +185,7 @@ func TestAListingInASessionDoesWithFewer(t *testing.T) {
 			t.Errorf("%s: %v %s", query, rec.Header(), rec.Body)
 		}
 	}
-	if got := w.kv.gets[len(w.kv.gets)-1]; got.R != coordinator.Quorum || len(got.Seen) != 1 {
+	if got := w.kv.gets[len(w.kv.gets)-1]; got.R != coordinator.Local || len(got.Seen) != 1 {
 		t.Errorf("a listed value is read with r=%d, and the session names %d writes", got.R, len(got.Seen))
 	}
 	w.want(503, "GET", "/kv/b?sloppy=false", "", headerSession, text)
@@ -386,8 +386,10 @@ func TestASessionTakesAThirdOfTheHeader(t *testing.T) {
 	const stamp = vclock.Stamp(1) << 57
 	for _, late := range []int{1, 2, session.OnlyHints} {
 		for _, count := range []int{1, 8, 15, 31, 100} {
-			for _, byHeader := range []bool{false, true} {
-				s := &clientSession{byHeader: byHeader, secure: true}
+			for kind := range 4 {
+				byHeader := kind%2 == 1
+				s := &clientSession{byHeader: byHeader, secure: true, serial: 100_000}
+				s.Regional = kind >= 2
 				for i := range 10 * count {
 					s.Add(session.Name{Key: uint64(i), Counter: 1000, Late: late, Stamp: stamp})
 				}

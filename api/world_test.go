@@ -136,7 +136,7 @@ func (k *replicaKV) lastPut() coordinator.PutRequest { return k.puts[len(k.puts)
 // ofThree is what a number or a word of the coordinator's asks for of three replicas.
 func ofThree(k int) int {
 	switch k {
-	case coordinator.Quorum:
+	case coordinator.Quorum, coordinator.Local, coordinator.Each:
 		return 2
 	case coordinator.All:
 		return 3

@@ -9,7 +9,9 @@ import (
 )
 
 // Read are the parameters of a read. The zero value leaves all to the bucket.
-// Numbers of replicas are text: a number, one, quorum or all.
+// Numbers of replicas are text: a number, one, local, quorum or all, and for
+// writes also each. With several regions, local is a majority in the region of
+// the node that is asked, and each is a majority in every region.
 type Read struct {
 	R       string        // replicas to hear from
 	PR      string        // of those, how many must be primaries

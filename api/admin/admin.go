@@ -28,8 +28,9 @@ type Buckets interface {
 	Set(ctx context.Context, bucket string, patch buckets.Patch) (missing []ring.NodeID, err error)
 	// Names returns the buckets that have properties, sorted.
 	Names() []string
-	// Held returns the buckets in which live members have, or had, keys, and the nodes that reported theirs.
-	Held(ctx context.Context) (names []string, heard []ring.NodeID)
+	// Held returns the buckets in which live members have, or had, keys, and the nodes that reported theirs. It does not ask
+	// the members for which skip is true; skip may be nil.
+	Held(ctx context.Context, skip func(ring.NodeID) bool) (names []string, heard []ring.NodeID)
 }
 
 // Cluster knows the members of the cluster, and which of them answer.

@@ -39,8 +39,14 @@ type propertiesJSON struct {
 func (a *API) properties(bucket string) propertiesJSON {
 	p := a.deps.Buckets.Get(bucket)
 	e := a.deps.Epochs()
+	shown := func(own, node string) string {
+		if buckets.OfRegions(node) && (!e.Regional() || e.Newest().Strong(bucket)) {
+			node = "quorum"
+		}
+		return cmp.Or(own, node)
+	}
 	j := propertiesJSON{
-		Bucket: bucket, N: e.Newest().Layout().NFor(bucket), R: cmp.Or(p.R, a.deps.R), W: cmp.Or(p.W, a.deps.W),
+		Bucket: bucket, N: e.Newest().Layout().NFor(bucket), R: shown(p.R, a.deps.R), W: shown(p.W, a.deps.W),
 		Conflict: p.Conflict(), Session: p.Session, Type: string(p.Type),
 	}
 	if e.Newest().Strong(bucket) {
@@ -56,11 +62,14 @@ func (a *API) properties(bucket string) propertiesJSON {
 	return j
 }
 
-// ListBuckets lists the buckets that have properties, or of which a live member has keys. A user sees only those that it may read.
+// ListBuckets lists the buckets that have properties, or of which a live member of this region has keys. A user sees only those that it
+// may read.
 func (a *API) ListBuckets(w http.ResponseWriter, r *http.Request, _ web.Query) *web.Problem {
 	ctx, cancel := a.deps.Timeouts.Working(r.Context(), a.deps.DefaultTimeout)
 	defer cancel()
-	held, heard := a.deps.Buckets.Held(ctx)
+	rg := a.deps.Epochs().Reading()
+	far := farFrom(rg, a.deps.Self)
+	held, heard := a.deps.Buckets.Held(ctx, far)
 	names := slices.Concat(a.deps.Buckets.Names(), held, a.deps.Epochs().Newest().Layout().Strong)
 	slices.Sort(names)
 	doc := struct {
@@ -73,26 +82,29 @@ func (a *API) ListBuckets(w http.ResponseWriter, r *http.Request, _ web.Query) *
 		}
 		doc.Buckets = append(doc.Buckets, a.properties(name))
 	}
-	doc.Missing = a.namesOf(unheard(a.deps.Epochs().Reading(), heard))
+	doc.Missing = a.namesOf(unheard(rg, heard, far))
 	return web.WriteJSON(w, http.StatusOK, doc)
 }
 
-// unheard lists the members that were not heard. If a majority of each partition's primaries was heard, the list is empty: then
-// every bucket that a quorum of replicas holds is known.
-func unheard(r *ring.Ring, heard []ring.NodeID) (out []ring.NodeID) {
+// unheard lists the members that were not heard, except the far ones. If a majority of each partition's other primaries was heard, the
+// list is empty: then every bucket that a local quorum holds is known.
+func unheard(r *ring.Ring, heard []ring.NodeID, far func(ring.NodeID) bool) (out []ring.NodeID) {
 	known := func(id ring.NodeID) bool { return slices.Contains(heard, id) }
 	for p := range r.Partitions() {
-		primaries, n := r.Primaries(p), 0
-		for _, id := range primaries {
-			if known(id) {
+		near, n := 0, 0
+		for _, id := range r.Primaries(p) {
+			if far(id) {
+				continue
+			}
+			if near++; known(id) {
 				n++
 			}
 		}
-		if n > len(primaries)/2 {
+		if n > near/2 {
 			continue
 		}
 		for _, m := range r.Members() {
-			if !known(m.ID) {
+			if !known(m.ID) && !far(m.ID) {
 				out = append(out, m.ID)
 			}
 		}
@@ -193,7 +205,11 @@ func (a *API) place(r *http.Request, bucket string, to placement) (epoch uint64,
 	c := MemberChange{Action: "bucket", Bucket: bucket, N: l.NFor(bucket), Strong: to.strong && !newest.Strong(bucket)}
 	property := "consistency"
 	if to.n != nil && *to.n != c.N {
-		property, cost = "n", FewerReplicas("keys of this bucket", min(c.N, len(l.Members)), *to.n, len(l.Members))
+		keys, members := "keys of this bucket", len(l.Members)
+		if a.deps.Epochs().Regional() {
+			keys, members = "in each region, "+keys, largestRegion(newest)
+		}
+		property, cost = "n", FewerReplicas(keys, min(c.N, members), *to.n, members)
 		c.N = *to.n
 	} else if !c.Strong {
 		return 0, "", nil

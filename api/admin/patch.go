@@ -35,12 +35,12 @@ func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, to placem
 		}
 		return c, to, p
 	}
-	replicas := l.NFor(bucket)
+	replicas := a.inAllRegions(l.NFor(bucket))
 	if value, named := fields["n"]; named {
 		if to.n, p = numberOfReplicas(value, l.N); p != nil {
 			return c, to, p
 		}
-		replicas = *to.n
+		replicas = a.inAllRegions(*to.n)
 	}
 	for name, value := range fields {
 		var p *web.Problem
@@ -86,6 +86,12 @@ func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, to placem
 	return c, to, p
 }
 
+// inAllRegions returns the replicas of a key of which each region holds n.
+func (a *API) inAllRegions(n int) web.Replicas {
+	e := a.deps.Epochs()
+	return web.Replicas{N: n * len(e.Newest().Regions()), Regional: e.Regional()}
+}
+
 // fitsN refuses an n that is less than the bucket's r or w after the change.
 func (a *API) fitsN(bucket string, c buckets.Patch, n int) *web.Problem {
 	now := a.deps.Buckets.Get(bucket)
@@ -100,7 +106,7 @@ func (a *API) fitsN(bucket string, c buckets.Patch, n int) *web.Problem {
 		if s == "" {
 			s, whose = x.node, "this node's default"
 		}
-		if _, err := web.ParseQuorum(s, n); err != nil {
+		if _, err := a.inAllRegions(n).ParseQuorum(x.name, s); err != nil {
 			return web.BadParameter("n", fmt.Sprintf("n=%d is less than %s=%s, which is %s; set %s in the same request", n, x.name, s, whose, x.name))
 		}
 	}
@@ -119,7 +125,7 @@ func textProperty(name string, value json.RawMessage) (*string, *web.Problem) {
 }
 
 // quorumProperty reads r or w, which may be a string or a JSON number.
-func quorumProperty(name string, value json.RawMessage, n int) (*string, *web.Problem) {
+func quorumProperty(name string, value json.RawMessage, n web.Replicas) (*string, *web.Problem) {
 	var s *string
 	var k int
 	if json.Unmarshal(value, &k) == nil && string(value) != "null" {
@@ -127,13 +133,13 @@ func quorumProperty(name string, value json.RawMessage, n int) (*string, *web.Pr
 	} else {
 		var p *web.Problem
 		if s, p = textProperty(name, value); p != nil {
-			return nil, web.BadParameter(name, name+" is neither a number nor one, quorum or all")
+			return nil, web.BadParameter(name, name+" is neither a number nor "+n.Words(name))
 		}
 	}
 	if *s == "" {
 		return s, nil
 	}
-	if _, err := web.ParseQuorum(*s, n); err != nil {
+	if _, err := n.ParseQuorum(name, *s); err != nil {
 		return nil, web.BadParameter(name, name+"="+err.Error())
 	}
 	return s, nil

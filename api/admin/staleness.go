@@ -53,7 +53,11 @@ func (a *API) Staleness(w http.ResponseWriter, _ *http.Request, q web.Query) *we
 	rg := a.deps.Cluster.Ring()
 	doc := client.Staleness{Reader: string(staleness.AnyNode), Behind: []string{}, Unheard: []string{}}
 	var p *web.Problem
-	if doc.N, p = q.Number("n", rg.Layout().N, 1, min(len(rg.Members()), ring.MaxN)); p != nil {
+	n := rg.Layout().N
+	if len(rg.Regions()) > 1 { // r and w count the replicas of all regions
+		n = rg.NOf(0)
+	}
+	if doc.N, p = q.Number("n", n, 1, min(len(rg.Members()), ring.MaxN)); p != nil {
 		return p
 	}
 	if doc.Times, p = timesOf(q, "t", []float64{0, 1, 5, 50}); p != nil {

@@ -1,8 +1,10 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -44,12 +46,17 @@ func fitsStrong(c buckets.Patch, now buckets.Properties) *web.Problem {
 	if c.Conflict != nil && *c.Conflict == buckets.LWW || c.Conflict == nil && now.LastWriteWins {
 		return web.BadParameter("conflict", `a strong bucket has no conflicts, so it cannot have conflict=lww; send "conflict":null`)
 	}
+	for name, value := range map[string]*string{"r": cmp.Or(c.R, &now.R), "w": cmp.Or(c.W, &now.W)} {
+		if buckets.OfRegions(*value) {
+			return web.BadParameter(name, fmt.Sprintf(`a strong bucket always uses a majority of all regions' primaries, so it cannot have %s=%s; send %q:null`, name, *value, name))
+		}
+	}
 	return nil
 }
 
 // checkUnused refuses to make a bucket strong unless every member answers that it never held a key of it.
 func (a *API) checkUnused(ctx context.Context, bucket string) *web.Problem {
-	held, heard := a.deps.Buckets.Held(ctx)
+	held, heard := a.deps.Buckets.Held(ctx, nil)
 	if slices.Contains(held, bucket) {
 		return web.NewProblem(http.StatusConflict, "bucket-used", "the bucket has, or had, keys, so it cannot become strong; "+
 			"make a bucket with a new name strong, and copy the keys there").About("consistency")

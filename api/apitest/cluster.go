@@ -87,6 +87,23 @@ func newRing(t testing.TB) *ring.Ring {
 	return r
 }
 
+// InRegions returns a ring with n=3, of the regions r1, r2, … with so many members each. The members are n1, n2, …, and Self is n1.
+func InRegions(t testing.TB, sizes ...int) *ring.Ring {
+	t.Helper()
+	l := ring.Layout{Epoch: 1, Cluster: "test", ClusterID: [16]byte{9}, Partitions: 16, N: 3}
+	for i, size := range sizes {
+		for range size {
+			k := len(l.Members) + 1
+			l.Members = append(l.Members, ring.Member{ID: ring.NodeID{byte(k)}, Name: fmt.Sprint("n", k), Weight: 1, Region: fmt.Sprint("r", i+1)})
+		}
+	}
+	r, err := ring.New(l, 3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
 // Healing is a fake admin.Healing, with a repair that runs.
 type Healing struct {
 	NoHints  bool

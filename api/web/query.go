@@ -144,23 +144,3 @@ func decimal(s string) (int, error) {
 	n, err := strconv.ParseUint(s, 10, 31)
 	return int(n), err
 }
-
-// ParseQuorum reads a number from 1 to n, or one, quorum or all.
-func ParseQuorum(s string, n int) (int, error) {
-	switch strings.ToLower(s) {
-	case "one":
-		return 1, nil
-	case "quorum":
-		return n/2 + 1, nil
-	case "all":
-		return n, nil
-	}
-	k, err := decimal(s)
-	switch {
-	case err != nil:
-		return 0, fmt.Errorf("%q is no number of replicas; use 1 to %d, one, quorum or all", Shorten(s), n)
-	case k < 1 || k > n:
-		return 0, fmt.Errorf("%s is out of range: a key has N=%d replicas; use 1 to %d, one, quorum or all", Shorten(s), n, n)
-	}
-	return k, nil
-}

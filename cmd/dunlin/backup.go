@@ -43,7 +43,7 @@ type copyFlags struct {
 
 type backupSave struct {
 	copyFlags `embed:""`
-	R         string `name:"r" default:"quorum" placeholder:"1..N|one|quorum|all" help:"Replicas to hear for each key."`
+	R         string `name:"r" default:"quorum" placeholder:"1..N|one|local|quorum|all" help:"Replicas to hear for each key."`
 	Restart   bool   `help:"Discard an unfinished backup instead of continuing it."`
 }
 

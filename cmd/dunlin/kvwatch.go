@@ -16,7 +16,7 @@ type kvWatch struct {
 	nodes  `embed:""`
 	Bucket string `arg:"" help:"Bucket: A-Z a-z 0-9 . _ -"`
 	Key    string `arg:"" help:"Key, any text."`
-	R      string `name:"r" placeholder:"1..N|one|quorum|all" help:"Replicas to hear from."`
+	R      string `name:"r" placeholder:"1..N|one|local|quorum|all" help:"Replicas to hear from."`
 	Count  uint   `placeholder:"NUMBER" help:"End after so many lines. The first one is the present state."`
 	Output string `enum:"value,json" default:"value" short:"o" placeholder:"value|json" help:"How to print."`
 }

@@ -19,7 +19,7 @@ const maxValueRead = 64 << 20
 
 // acking are the flags that say which replicas a write waits for.
 type acking struct {
-	W  string `name:"w" placeholder:"1..N|one|quorum|all" help:"Replicas to wait for."`
+	W  string `name:"w" placeholder:"1..N|one|local|each|quorum|all" help:"Replicas to wait for."`
 	DW string `name:"dw" placeholder:"0..W" help:"Of those, how many must have it on disk."`
 	PW string `name:"pw" placeholder:"0..N" help:"Of those, how many must be primaries."`
 }
@@ -57,7 +57,7 @@ type kvPut struct {
 	Value       *string `arg:"" optional:"" help:"The value, or - for stdin."`
 	File        string  `type:"path" placeholder:"FILE" help:"Take the value from this file."`
 	writing     `embed:""`
-	R           string         `name:"r" placeholder:"1..N|one|quorum|all" help:"Replicas to hear from in the read before the write."`
+	R           string         `name:"r" placeholder:"1..N|one|local|quorum|all" help:"Replicas to hear from in the read before the write."`
 	Blind       bool           `help:"Do not read first: what is there stays beside the new value (siblings), unless the bucket says otherwise."`
 	TTL         *time.Duration `name:"ttl" placeholder:"DURATION" help:"The value expires after this, e.g. 30s, 24h."`
 	Replace     bool           `help:"Replace what the node sees, in one request instead of two. Needs nodes that know replace=true."`

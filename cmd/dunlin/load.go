@@ -21,7 +21,7 @@ type loadCmd struct {
 	First       string        `arg:"" name:"bucket" help:"Bucket to write to. Leave it out if --bucket is given."`
 	File        string        `arg:"" optional:"" help:"File of records, or - for stdin."`
 	Bucket      string        `placeholder:"NAME" help:"Bucket to write to, in place of the first argument."`
-	W           string        `name:"w" placeholder:"1..N|one|quorum|all" help:"Replicas to wait for with each write."`
+	W           string        `name:"w" placeholder:"1..N|one|local|each|quorum|all" help:"Replicas to wait for with each write."`
 	DW          string        `name:"dw" placeholder:"0..W" help:"Of those, how many must have it on disk."`
 	Timeout     time.Duration `default:"5s" placeholder:"DURATION" help:"Time limit of one write, at most 60s."`
 	GiveUp      time.Duration `default:"2m" placeholder:"DURATION" help:"Stop when one record cannot be written for so long; resume later."`

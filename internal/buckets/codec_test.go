@@ -180,6 +180,43 @@ func TestNewPropertiesLeaveAnOlderProgramTheRest(t *testing.T) {
 	}
 }
 
+// An older program refuses a whole page that has the word local or each, so it is sent quorum.
+func TestWordsOfRegionsAndOlderPrograms(t *testing.T) {
+	w := newWorld(t, 2)
+	var older []ring.NodeID
+	d := w.Deps(1)
+	present, err := New(Deps{
+		Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Stamp: func() vclock.Stamp { return 1 },
+		Lacking: func(Feature) []ring.NodeID { return older }, Name: func(ring.NodeID) string { return "n2" },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Serve(1, present.Handlers())
+	older = d.Alive()
+	for _, patch := range []Patch{{R: new("Local")}, {W: new("each")}} {
+		if _, err := present.Set(t.Context(), "b", patch); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "n2") {
+			t.Errorf("with an older member: %v", err)
+		}
+	}
+	older = nil
+	if _, err := present.Set(t.Context(), "b", Patch{R: new("local"), W: new("each")}); err != nil {
+		t.Fatal(err)
+	}
+	w.Disk(2).Data = map[string][]byte{} // the older program cannot read what the present one had stored
+	for _, want := range []string{"quorum quorum", "local each"} {
+		if older = nil; want != "local each" {
+			older = d.Alive()
+		}
+		w.restart(2)
+		w.node(2).Sync(t.Context())
+		present.Sync(t.Context())
+		if got, own := w.node(2).Get("b"), present.Get("b"); got.R+" "+got.W != want || own.R != "local" || own.W != "each" {
+			t.Errorf("the member has %+v, want %s; the others have %+v", got, want, own)
+		}
+	}
+}
+
 func TestMalformed(t *testing.T) {
 	good := record{"b", Properties{R: "1", Version: Version{Stamp: 1, Node: ring.NodeID{1}}}}
 	for name, change := range map[string]func(*record){

@@ -20,11 +20,15 @@ const (
 )
 
 // Held returns the names of the buckets in which this node or a live member has, or had, keys, sorted. heard are the nodes
-// that this is known of.
-func (g *Registry) Held(ctx context.Context) (names []string, heard []ring.NodeID) {
+// that this is known of. Members for which skip is true are not asked; skip may be nil.
+func (g *Registry) Held(ctx context.Context, skip func(ring.NodeID) bool) (names []string, heard []ring.NodeID) {
 	var mu sync.Mutex
 	names, heard = g.holding(), []ring.NodeID{g.deps.Self}
-	g.Each(ctx, g.deps.Alive(), func(ctx context.Context, id ring.NodeID) error {
+	asked := g.deps.Alive()
+	if skip != nil {
+		asked = slices.DeleteFunc(slices.Clone(asked), skip)
+	}
+	g.Each(ctx, asked, func(ctx context.Context, id ring.NodeID) error {
 		theirs, err := g.heldBy(ctx, id)
 		if err != nil {
 			return err

@@ -21,12 +21,12 @@ func TestHeld(t *testing.T) {
 	w.node(3).holds = many
 	want := append(slices.Clone(many), "one", "shared")
 	for i, n := range w.nodes {
-		if got, heard := n.Held(t.Context()); !slices.Equal(got, want) || len(heard) != 5 || heard[0] != testnet.ID(i+1) {
+		if got, heard := n.Held(t.Context(), nil); !slices.Equal(got, want) || len(heard) != 5 || heard[0] != testnet.ID(i+1) {
 			t.Errorf("node %d lists %d buckets, heard %v", i+1, len(got), heard)
 		}
 	}
 	w.Cut(false, 1)
-	if got, heard := w.node(5).Held(t.Context()); slices.Contains(got, "one") || !slices.Contains(got, "shared") || slices.Contains(heard, ring.NodeID{1}) || len(heard) != 4 {
+	if got, heard := w.node(5).Held(t.Context(), nil); slices.Contains(got, "one") || !slices.Contains(got, "shared") || slices.Contains(heard, ring.NodeID{1}) || len(heard) != 4 {
 		t.Errorf("without a node: %d buckets, heard %v", len(got), heard)
 	}
 }

@@ -56,7 +56,7 @@ type Version = spread.Version
 
 // Properties of a bucket. The zero value is a bucket for which nothing was set.
 type Properties struct {
-	R, W          string        // a number, one, quorum or all; "": the node's default
+	R, W          string        // a number, one, local, quorum or all, and for W also each; "": the node's default
 	LastWriteWins bool          // the conflict policy
 	TTL           time.Duration // of writes that give none; 0: they never expire
 	Session       bool          // each client has a session, without asking for it
@@ -168,8 +168,25 @@ func newest(a, b record) record {
 		return b
 	case newer == 0:
 		a.Session, a.Type = a.Session || b.Session, cmp.Or(a.Type, b.Type)
+		if OfRegions(b.R) {
+			a.R = b.R
+		}
+		if OfRegions(b.W) {
+			a.W = b.W
+		}
 	}
 	return a
+}
+
+// OfRegions reports whether a value of r or w is one of the words that refer to regions.
+func OfRegions(s string) bool { return strings.EqualFold(s, "local") || strings.EqualFold(s, "each") }
+
+// withoutRegions returns what a value of r or w means in a single region.
+func withoutRegions(s string) string {
+	if OfRegions(s) {
+		return "quorum"
+	}
+	return s
 }
 
 // Identity implements spread.Record. Nodes of all releases make the same digests of what all can read.
@@ -178,6 +195,9 @@ func (r record) Identity() []byte {
 	b = append(append(b, r.Version.Node[:]...), r.bucket...)
 	if r.Session {
 		b = append(b, 1)
+	}
+	if OfRegions(r.R) || OfRegions(r.W) {
+		b = append(b, " "+r.R+" "+r.W+" "...)
 	}
 	return append(b, r.Type...)
 }
@@ -228,7 +248,12 @@ func (r record) check() error {
 // quorum checks and normalises a number of replicas. The caller checks whether the number fits N, which belongs to the layout.
 func quorum(name, s string) (string, error) {
 	switch word := strings.ToLower(s); word {
-	case "", "one", "quorum", "all":
+	case "", "one", "local", "quorum", "all":
+		return word, nil
+	case "each":
+		if name == "r" {
+			return "", &InvalidError{name, "each is only for writes; use local"}
+		}
 		return word, nil
 	}
 	n, err := strconv.ParseUint(s, 10, 8)

@@ -31,13 +31,14 @@ type Deps struct {
 	Name func(ring.NodeID) string
 }
 
-// Feature is a property that older programs cannot read. Its text is the name of the property.
+// Feature is a property, or a value of one, that older programs cannot read.
 type Feature string
 
 // The features.
 const (
 	Sessions Feature = "session"
 	Types    Feature = "type"
+	Regions  Feature = "regions" // the values local and each of r and w
 )
 
 func (d Deps) lacking(f Feature) []ring.NodeID {
@@ -47,8 +48,8 @@ func (d Deps) lacking(f Feature) []ring.NodeID {
 	return d.Lacking(f)
 }
 
-// require returns an *InvalidError that names the members which lack a feature, if there are any.
-func (d Deps) require(f Feature) error {
+// require returns an *InvalidError that names the members which lack the feature that a property needs, if there are any.
+func (d Deps) require(f Feature, property string) error {
 	var names []string
 	for _, id := range d.lacking(f) {
 		names = append(names, d.Name(id))
@@ -57,7 +58,11 @@ func (d Deps) require(f Feature) error {
 		return nil
 	}
 	slices.Sort(names)
-	return &InvalidError{string(f), "every member must run a program that knows this property; update or start " + strings.Join(names, ", ") + " first"}
+	what := "this property"
+	if f == Regions {
+		what = "regions"
+	}
+	return &InvalidError{property, "every member must run a program that knows " + what + "; update or start " + strings.Join(names, ", ") + " first"}
 }
 
 const (
@@ -84,6 +89,9 @@ func New(d Deps) (*Registry, error) {
 			r.Session = r.Session && !slices.Contains(d.lacking(Sessions), peer)
 			if r.Type != "" && slices.Contains(d.lacking(Types), peer) {
 				r.Type = ""
+			}
+			if (OfRegions(r.R) || OfRegions(r.W)) && slices.Contains(d.lacking(Regions), peer) {
+				r.R, r.W = withoutRegions(r.R), withoutRegions(r.W)
 			}
 			return r
 		},
@@ -119,10 +127,16 @@ func (g *Registry) Check(bucket string, patch Patch) error {
 	}
 	p, err := patch.apply(g.Get(bucket))
 	if err == nil && patch.Session != nil && p.Session {
-		err = g.deps.require(Sessions)
+		err = g.deps.require(Sessions, "session")
 	}
 	if err == nil && patch.Type != nil && p.Type != "" {
-		err = g.deps.require(Types)
+		err = g.deps.require(Types, "type")
+	}
+	if err == nil && patch.R != nil && OfRegions(p.R) {
+		err = g.deps.require(Regions, "r")
+	}
+	if err == nil && patch.W != nil && OfRegions(p.W) {
+		err = g.deps.require(Regions, "w")
 	}
 	return err
 }

@@ -41,8 +41,8 @@ type Config struct {
 	LeaveTimeout time.Duration `name:"leave-timeout" env:"DUNLIN_LEAVE_TIMEOUT" default:"10m" placeholder:"DURATION" group:"Cluster" help:"How long --leave-on-stop may take; then the node ends as the member that it is."`
 
 	N          int    `name:"n" env:"DUNLIN_N" default:"3" group:"Replication" help:"Replicas of each key, in each region."`
-	R          Quorum `name:"r" env:"DUNLIN_R" default:"quorum" placeholder:"1..N|one|quorum|all" group:"Replication" help:"Replicas that a read waits for, unless the bucket or the request says otherwise."`
-	W          Quorum `name:"w" env:"DUNLIN_W" default:"quorum" placeholder:"1..N|one|quorum|all" group:"Replication" help:"Replicas that a write waits for, unless the bucket or the request says otherwise."`
+	R          Quorum `name:"r" env:"DUNLIN_R" default:"local" placeholder:"1..N|one|local|quorum|all" group:"Replication" help:"Replicas that a read waits for, unless the bucket or the request says otherwise. With one region, local is quorum."`
+	W          Quorum `name:"w" env:"DUNLIN_W" default:"local" placeholder:"1..N|one|local|each|quorum|all" group:"Replication" help:"Replicas that a write waits for, unless the bucket or the request says otherwise. With one region, local is quorum."`
 	Partitions int    `name:"partitions" env:"DUNLIN_PARTITIONS" default:"1024" group:"Replication" help:"Slices of the hash space, a power of two. Fixed when the cluster is founded."`
 
 	Durability string `name:"durability" env:"DUNLIN_DURABILITY" kind:"word" default:"fsync" placeholder:"fsync|os" group:"Storage" help:"When a write counts as stored: fsync = on the disk, os = handed to the operating system (survives a killed process, not a power cut)."`
@@ -125,8 +125,8 @@ func Default() Config {
 		Weight:         1,
 		LeaveTimeout:   10 * time.Minute,
 		N:              3,
-		R:              QuorumMajority,
-		W:              QuorumMajority,
+		R:              QuorumLocal,
+		W:              QuorumLocal,
 		Partitions:     1024,
 		Durability:     DurabilityFsync,
 		MaxValue:       MiB,

@@ -20,25 +20,27 @@ const (
 	QuorumOne      Quorum = "one"
 	QuorumMajority Quorum = "quorum"
 	QuorumAll      Quorum = "all"
+	QuorumLocal    Quorum = "local"
+	QuorumEach     Quorum = "each" // only of writes
 )
 
-// UnmarshalText accepts one, quorum, all in any case, or a number from 1.
+// UnmarshalText accepts one, local, each, quorum, all in any case, or a number from 1.
 func (q *Quorum) UnmarshalText(text []byte) error {
 	s := strings.ToLower(strings.TrimSpace(string(text)))
 	if _, err := Quorum(s).Of(maxN); err != nil {
-		return fmt.Errorf("%q is no number of replicas; use a number from 1, one, quorum or all", text)
+		return fmt.Errorf("%q is no number of replicas; use a number from 1, one, local, each, quorum or all", text)
 	}
 	*q = Quorum(s)
 	return nil
 }
 
-// Of returns the number of replicas that q means where a key has n, or an
+// Of returns the number of replicas that q means where a key has n in a single region, or an
 // error when q is malformed or not in 1..n.
 func (q Quorum) Of(n int) (int, error) {
 	switch q {
 	case QuorumOne:
 		return 1, nil
-	case QuorumMajority:
+	case QuorumMajority, QuorumLocal, QuorumEach:
 		return n/2 + 1, nil
 	case QuorumAll:
 		return n, nil

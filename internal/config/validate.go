@@ -82,8 +82,8 @@ func (c Config) Validate() error {
 		{"weight", checkRange(c.Weight, 1, maxWeight)},
 		{"leave-timeout", checkLeave(c.LeaveTimeout)},
 		{"n", checkRange(c.N, 1, maxN)},
-		{"r", checkQuorum(c.R, c.N)},
-		{"w", checkQuorum(c.W, c.N)},
+		{"r", c.checkQuorum("r", c.R)},
+		{"w", c.checkQuorum("w", c.W)},
 		{"partitions", checkPartitions(c.Partitions)},
 		{"durability", checkWord(c.Durability, DurabilityFsync, DurabilityOS)},
 		{"max-value", checkMaxValue(c.MaxValue)},
@@ -216,7 +216,14 @@ func checkRange(v, lo, hi int) error {
 	return nil
 }
 
-func checkQuorum(q Quorum, n int) error {
+func (c Config) checkQuorum(name string, q Quorum) error {
+	if name == "r" && q == QuorumEach {
+		return errors.New("each is only for writes; use local")
+	}
+	n := c.N
+	if c.Region != "" { // a number counts the replicas of all regions
+		n = maxN
+	}
 	_, err := q.Of(n)
 	return err
 }

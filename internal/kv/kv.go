@@ -108,7 +108,7 @@ func (t Target) Scope() vclock.Scope {
 // Quorum is a number of replicas that a request asks for.
 type Quorum struct {
 	Count int // in the ring that reads use now
-	Word  int // the number, coordinator.Quorum or coordinator.All; the coordinator resolves a word for each live ring
+	Word  int // the number, or a word such as coordinator.Quorum, which the coordinator resolves for each live ring
 }
 
 // ReadOptions say how to read.

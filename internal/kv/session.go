@@ -47,6 +47,8 @@ func listQuorum(s *session.Session, r Quorum, n int) Quorum {
 		return Quorum{least, coordinator.All}
 	case least <= r.Count:
 		return r
+	case r.Word == coordinator.Local: // so many primaries of any regions could miss this region's writes
+		return Quorum{least, r.Word}
 	}
 	return Quorum{least, least}
 }

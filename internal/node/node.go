@@ -321,7 +321,9 @@ func rpcAddr(host, listen string) string {
 func (n *Node) self() ring.NodeID { return n.dir.Identity().Node }
 
 // bucketCapabilities says which capability a member needs to read a property.
-var bucketCapabilities = map[buckets.Feature]cluster.Capabilities{buckets.Sessions: cluster.CapBucketSessions, buckets.Types: cluster.CapTypes}
+var bucketCapabilities = map[buckets.Feature]cluster.Capabilities{
+	buckets.Sessions: cluster.CapBucketSessions, buckets.Types: cluster.CapTypes, buckets.Regions: cluster.CapRegions,
+}
 
 func (n *Node) joinProtocols() (err error) {
 	n.gate.LostRounds = n.store.MayHaveLostRounds

@@ -25,12 +25,17 @@ const (
 	mostNames = 36
 	// mostSet is how many names one answer adds at most. With mostNames, it keeps the header of an answer within what proxies accept.
 	mostSet = 5
+	// regionalBytes bounds the text of a regional session's names, for the same reason. That is about 64 names, or 40 with stamps.
+	regionalBytes = 1350
 )
 
 // Session is what a client has seen.
 type Session struct {
 	Names []Name
 	Hears Hears
+	// Regional: the cluster has several regions. To hear more replicas would make every read wait for another region, so the
+	// session forgets its oldest names instead. Hears is AsAsked then.
+	Regional bool
 }
 
 // Add adds a name that a client has sent. In two sessions that were joined it may be twice.
@@ -95,8 +100,25 @@ func (s Session) After(a Answer) (c Change) {
 			c.Forget = append(c.Forget, o)
 		}
 	}
-	c.bound(s)
+	if s.Regional {
+		c.forgetOldest(s)
+	} else {
+		c.bound(s)
+	}
 	return c
+}
+
+// forgetOldest makes the change leave the session with its latest names, as many as fit into regionalBytes.
+func (c *Change) forgetOldest(s Session) {
+	c.Set = c.Set[max(0, len(c.Set)-mostSet):]
+	names, size := s.With(*c).Names, 0
+	for i, n := range slices.Backward(names) {
+		name, value := n.Text()
+		if size += len(name) + len(value) + len("= "); size > regionalBytes {
+			c.Forget = append(c.Forget, names[:i+1]...)
+			return
+		}
+	}
 }
 
 // enough reports whether reads that hear so many replicas meet one that holds the write, so that it needs no name.
@@ -130,7 +152,7 @@ func (c *Change) bound(s Session) {
 
 // With returns the session after a change.
 func (s Session) With(c Change) Session {
-	out := Session{Hears: max(s.Hears, c.Hears)}
+	out := Session{Hears: max(s.Hears, c.Hears), Regional: s.Regional}
 	for _, n := range s.Names {
 		if !slices.ContainsFunc(c.Forget, n.names) && !slices.ContainsFunc(c.Set, n.names) {
 			out.Names = append(out.Names, n)

@@ -1,0 +1,40 @@
+package admin_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/dunlindb/dunlin/api"
+	"github.com/dunlindb/dunlin/api/apitest"
+)
+
+func (w *world) wantText(status int, method, target, body, text string) {
+	w.t.Helper()
+	if got := w.want(status, method, target, body).Body.String(); !strings.Contains(got, text) {
+		w.t.Errorf("%s %s %s: no %s in %s", method, target, body, text, got)
+	}
+}
+
+func TestPropertiesInRegions(t *testing.T) {
+	w := newWorld(t, api.Options{})
+	w.wantText(200, "GET", "/buckets/b", "", `"r":"quorum","w":"quorum"`)
+	w.Cluster.Current = apitest.InRegions(t, 3, 3, 3)
+	w.wantText(200, "GET", "/buckets/b", "", `"n":3,"r":"local","w":"local"`)
+	w.wantText(200, "PUT", "/buckets/b", `{"w":"each","r":9}`, `"r":"9","w":"each"`)
+	w.wantText(400, "PUT", "/buckets/b", `{"w":10}`, "N=9")
+	w.wantText(400, "PUT", "/buckets/b", `{"r":"each"}`, "only for writes")
+	w.wantText(400, "PUT", "/buckets/b", `{"n":2}`, "less than r=9")
+	w.wantText(400, "PUT", "/buckets/b", `{"consistency":"strong"}`, "cannot have w=each")
+	w.wantText(400, "PUT", "/buckets/s", `{"consistency":"strong","r":"local"}`, "cannot have r=local")
+}
+
+func TestBucketsAreListedInTheOwnRegion(t *testing.T) {
+	w := newWorld(t, api.Options{})
+	w.Cluster.Current = apitest.InRegions(t, 1, 2)
+	if got := w.want(200, "GET", "/buckets", "").Body.String(); strings.Contains(got, "theirs") || strings.Contains(got, "missing") {
+		t.Errorf("another region was asked, or is missed: %s", got)
+	}
+	w.Cluster.Current = apitest.InRegions(t, 2, 3)
+	w.Peers.Deaf[apitest.Other] = true
+	w.wantText(200, "GET", "/buckets", "", `"missing":["n2"]`)
+}
