@@ -15,10 +15,11 @@ func (a *api) ringOfKey(w http.ResponseWriter, r *http.Request, _ web.Query) *we
 		return p
 	}
 	type preferred struct {
-		Node  string `json:"node"`
-		ID    string `json:"id"`
-		Role  string `json:"role"`
-		Alive bool   `json:"alive"`
+		Node   string `json:"node"`
+		ID     string `json:"id"`
+		Region string `json:"region,omitempty"`
+		Role   string `json:"role"`
+		Alive  bool   `json:"alive"`
 	}
 	type quorum struct {
 		Epoch     uint64   `json:"epoch"`
@@ -41,7 +42,7 @@ func (a *api) ringOfKey(w http.ResponseWriter, r *http.Request, _ web.Query) *we
 			role = "primary"
 		}
 		alive := id == a.deps.Self || a.deps.Cluster.Alive(id)
-		doc.Preference = append(doc.Preference, preferred{a.nameOf(id), id.String(), role, alive})
+		doc.Preference = append(doc.Preference, preferred{a.nameOf(id), id.String(), admin.ShownRegion(t.Ring, id), role, alive})
 	}
 	epochs := a.deps.Cluster.Epochs()
 	for _, rg := range epochs.Rings() {

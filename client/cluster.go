@@ -17,6 +17,7 @@ type Member struct {
 	ID         string    `json:"id"`
 	Name       string    `json:"name"`
 	Addresses  Addresses `json:"addresses"`
+	Region     string    `json:"region,omitempty"` // empty if no node names a region
 	Zone       string    `json:"zone"`
 	Weight     int       `json:"weight"`
 	State      string    `json:"state"`
@@ -46,6 +47,8 @@ type Overview struct {
 	ID      string         `json:"id"`
 	Epoch   uint64         `json:"epoch"`
 	Members []MemberReport `json:"members"`
+	Region  string         `json:"region,omitempty"` // of the node that asked; empty if no node names a region
+	Regions []Region       `json:"regions,omitempty"`
 	Clock   time.Time      `json:"clock,omitzero"` // of the node that asked, when it had all answers; zero: not known
 }
 

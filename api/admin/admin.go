@@ -56,6 +56,7 @@ type Member struct {
 	ID                ring.NodeID
 	Name              string
 	HTTP, RPC, Gossip string // addresses, host:port; "" where unknown
+	Region            string // "" is the default region
 	Zone              string
 	Weight            int
 	State             string

@@ -16,6 +16,9 @@ type Healing interface {
 	Handoff() []Handoff
 	// Behind returns the live nodes that may lack writes from while they were down, with or without hints for them.
 	Behind() []ring.NodeID
+	// RegionLags returns how far each other region that holds copies may be behind this node. It is empty if this node's region
+	// holds none.
+	RegionLags() []RegionLag
 	// Digests returns the digest of each partition that this node owns. While some digests are not known yet, ready is false.
 	Digests() (digests map[int][16]byte, ready bool)
 	// Repair returns the progress of the last full repair.

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -34,10 +35,14 @@ func (a *API) describe(members []Member) (epoch uint64, out []client.Member) {
 		}
 	}
 	out = make([]client.Member, len(members))
+	named := slices.ContainsFunc(members, func(m Member) bool { return m.Region != "" && m.Region != ring.DefaultRegion })
 	for i, m := range members {
 		out[i] = client.Member{
 			ID: m.ID.String(), Name: m.Name, Addresses: client.Addresses{HTTP: m.HTTP, RPC: m.RPC, Gossip: m.Gossip}, Zone: m.Zone,
 			Weight: m.Weight, State: m.State, Alive: m.Alive, Partitions: owned[m.ID], Epoch: m.Epoch,
+		}
+		if named {
+			out[i].Region = cmp.Or(m.Region, ring.DefaultRegion)
 		}
 		if !m.Alive {
 			out[i].SilentSince = m.Since.UTC()
@@ -52,6 +57,7 @@ func (a *API) Ring(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Pro
 	type owner struct {
 		ID     string `json:"id"`
 		Name   string `json:"name"`
+		Region string `json:"region,omitempty"`
 		Zone   string `json:"zone"`
 		Weight int    `json:"weight"`
 	}
@@ -83,7 +89,7 @@ func (a *API) Ring(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Pro
 	place := map[ring.NodeID]int{}
 	for i, m := range rg.Members() {
 		place[m.ID] = i
-		doc.Members = append(doc.Members, owner{m.ID.String(), m.Name, m.Zone, m.Weight})
+		doc.Members = append(doc.Members, owner{m.ID.String(), m.Name, ShownRegion(rg, m.ID), m.Zone, m.Weight})
 	}
 	for p := range doc.Owners {
 		for _, id := range rg.Primaries(p) {

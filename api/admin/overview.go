@@ -31,6 +31,7 @@ type report struct {
 	Access    string            `json:"access,omitempty"`  // open or required; older programs, which are open, leave it out
 	Warning   string            `json:"warning,omitempty"` // the node is open, and nobody has decided so
 	Transfers *client.Transfers `json:"transfers,omitempty"`
+	Lags      []RegionLag       `json:"region_lags,omitempty"`
 	Started   time.Time         `json:"started,omitzero"`
 	Vitals    *vitals.Sample    `json:"vitals,omitempty"` // of the last ten seconds
 	Clock     time.Time         `json:"clock,omitzero"`   // when the node made the report; older programs leave it out
@@ -44,11 +45,13 @@ type memberReport struct {
 }
 
 type overviewJSON struct {
-	Node    string         `json:"node"` // the node that asked the others
-	ID      string         `json:"id"`
-	Epoch   uint64         `json:"epoch"`
-	Members []memberReport `json:"members"`
-	Clock   time.Time      `json:"clock"` // when this node had all answers
+	Node    string          `json:"node"` // the node that asked the others
+	ID      string          `json:"id"`
+	Epoch   uint64          `json:"epoch"`
+	Members []memberReport  `json:"members"`
+	Region  string          `json:"region,omitempty"` // of the node that asked
+	Regions []client.Region `json:"regions,omitempty"`
+	Clock   time.Time       `json:"clock"` // when this node had all answers
 }
 
 func (a *API) serveReport(context.Context, ring.NodeID, []byte) ([]byte, error) {
@@ -76,6 +79,7 @@ func (a *API) askAll() overviewJSON {
 		})
 	}
 	asking.Wait()
+	doc.Region, doc.Regions = a.regions(doc.Members)
 	doc.Clock = a.deps.Now().UTC()
 	return doc
 }
@@ -143,6 +147,7 @@ func (a *API) report() report {
 	}
 	if a.deps.Cluster.Ring() != nil {
 		said.Transfers = new(a.transfersNow())
+		said.Lags = a.deps.Healing.RegionLags()
 	}
 	return said
 }

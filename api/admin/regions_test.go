@@ -1,10 +1,12 @@
 package admin_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 
 	"github.com/dunlindb/dunlin/api"
+	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/api/apitest"
 )
 
@@ -37,4 +39,23 @@ func TestBucketsAreListedInTheOwnRegion(t *testing.T) {
 	w.Cluster.Current = apitest.InRegions(t, 2, 3)
 	w.Peers.Deaf[apitest.Other] = true
 	w.wantText(200, "GET", "/buckets", "", `"missing":["n2"]`)
+}
+
+func TestOverviewShowsTheHighestLagOfTheNearMembers(t *testing.T) {
+	w := newWorld(t, api.Options{})
+	if got := w.want(200, "GET", "/cluster/overview", "").Body.String(); strings.Contains(got, "region") {
+		t.Errorf("without regions: %s", got)
+	}
+	w.Cluster.Current = apitest.InRegions(t, 3, 2) // n3 is down
+	w.Healing.Lags = []admin.RegionLag{{Region: "r2", Seconds: new(7.0), Peer: "n4"}}
+	for others, want := range map[string]string{
+		`{"region_lags":[{"region":"r2","seconds":3,"peer":"n5"}]}`:    `,"lag_seconds":7,"lag_peer":"n4"}`,
+		`{"region_lags":[{"region":"r2","seconds":30,"peer":"n5"}]}`:   `,"lag_seconds":30,"lag_peer":"n5"}`,
+		`{"region_lags":[{"region":"r2","seconds":null,"peer":"n5"}]}`: `,"lag_peer":"n5"}`,
+		`no report`: `}`,
+	} {
+		w.Peers.Answer = func(context.Context, string, []byte) ([]byte, error) { return []byte(others), nil }
+		w.wantText(200, "GET", "/cluster/overview", "",
+			`"region":"r1","regions":[{"name":"r1","copies":3,"members":3,"alive":2},{"name":"r2","copies":2,"members":2,"alive":2`+want)
+	}
 }

@@ -65,8 +65,14 @@ func (c *Cluster) Name(id ring.NodeID) string {
 	return map[ring.NodeID]string{Self: "n1", Other: "n2", Third: "n3"}[id]
 }
 
-// Members returns the three members.
-func (c *Cluster) Members() []admin.Member {
+// Members returns the three members, or those of Current if it has regions.
+func (c *Cluster) Members() (out []admin.Member) {
+	if c.Current != nil && c.Current.Layout().HasRegions() {
+		for _, m := range c.Current.Members() {
+			out = append(out, admin.Member{ID: m.ID, Name: m.Name, Region: m.Region, Weight: 1, State: "member", Alive: c.Alive(m.ID)})
+		}
+		return out
+	}
 	return []admin.Member{
 		{ID: Self, Name: "n1", HTTP: "h1:8000", RPC: "h1:8100", Gossip: "h1:8200", Zone: "a", Weight: 1, State: "member", Alive: true, Epoch: 1},
 		{ID: Other, Name: "n2", HTTP: c.OtherHTTP, Weight: 1, State: "member", Alive: true, Epoch: 1},
@@ -107,6 +113,7 @@ func InRegions(t testing.TB, sizes ...int) *ring.Ring {
 // Healing is a fake admin.Healing, with a repair that runs.
 type Healing struct {
 	NoHints  bool
+	Lags     []admin.RegionLag
 	Returned []ring.NodeID // nodes that have come back and lack writes
 }
 
@@ -120,6 +127,9 @@ func (h *Healing) Handoff() []admin.Handoff {
 
 // Behind returns Returned.
 func (h *Healing) Behind() []ring.NodeID { return h.Returned }
+
+// RegionLags returns Lags.
+func (h *Healing) RegionLags() []admin.RegionLag { return h.Lags }
 
 // Digests returns the digest of one partition.
 func (*Healing) Digests() (map[int][16]byte, bool) { return map[int][16]byte{5: {0xab}}, true }

@@ -40,6 +40,8 @@ type clusterStatus struct {
 	Reason   string                `json:"reason,omitempty"` // why it is not ready
 	NotAlive []string              `json:"not_alive"`        // names of members
 	Members  []client.MemberReport `json:"members"`
+	Region   string                `json:"region,omitempty"` // of the node that answers
+	Regions  []client.Region       `json:"regions,omitempty"`
 	// ClockOffset is that of this machine, as client.MemberReport has it for a member.
 	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
 
@@ -82,8 +84,9 @@ func (c *statusCmd) look(ctx context.Context, cluster *client.Client) (clusterSt
 		return st, plain(err)
 	}
 	st.Members, st.ClockOffset = overview.Members, ownClockOffset(overview.Clock, sent, time.Now())
+	st.Region, st.Regions = overview.Region, overview.Regions
 	for _, m := range st.Members {
-		if !m.Alive && isMember(m) {
+		if !m.Alive && m.IsMember() {
 			st.NotAlive = append(st.NotAlive, m.Name)
 		}
 		if m.ID == overview.ID {
@@ -111,6 +114,9 @@ func (st clusterStatus) table(w io.Writer) error {
 	if closed {
 		heading += "\tACCESS"
 	}
+	if st.Region != "" {
+		heading += "\tREGION"
+	}
 	fmt.Fprintln(tw, heading)
 	for _, m := range st.Members {
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%d\t%s\t%s\t%d\t%d\t%s\t%s", m.Name, short(m.ID), dash(m.Zone), m.Weight,
@@ -118,9 +124,15 @@ func (st clusterStatus) table(w io.Writer) error {
 		if closed {
 			fmt.Fprintf(tw, "\t%s", cmp.Or(m.Access, "?"))
 		}
+		if st.Region != "" {
+			fmt.Fprintf(tw, "\t%s", m.Region)
+		}
 		fmt.Fprintln(tw)
 	}
 	if err := tw.Flush(); err != nil {
+		return err
+	}
+	if err := st.regionTable(w); err != nil {
 		return err
 	}
 	alive, members := st.count()
@@ -128,7 +140,7 @@ func (st clusterStatus) table(w io.Writer) error {
 	if len(st.NotAlive) > 0 {
 		fmt.Fprintf(w, "not alive: %s\n", strings.Join(st.NotAlive, ", "))
 	}
-	for _, x := range slices.Concat(st.notReady(), st.wrongClocks()) {
+	for _, x := range slices.Concat(st.notReady(), st.wrongClocks(), st.laggingRegions()) {
 		fmt.Fprintln(w, x.text)
 	}
 	for _, m := range st.Members {
@@ -142,15 +154,10 @@ func (st clusterStatus) table(w io.Writer) error {
 	return nil
 }
 
-// isMember is false for nodes that are listed without being members.
-func isMember(m client.MemberReport) bool {
-	return m.State != "waiting" && m.State != "left" && m.State != "left-behind"
-}
-
 // count returns how many members are alive, and how many there are.
 func (st clusterStatus) count() (alive, members int) {
 	for _, m := range st.Members {
-		if isMember(m) {
+		if m.IsMember() {
 			members++
 		}
 	}

@@ -215,7 +215,7 @@ func (v view) Members() []admin.Member {
 	for i, m := range all {
 		out[i] = admin.Member{
 			ID: m.ID, Name: m.Name, HTTP: m.HTTPAddr, RPC: m.RPCAddr, Gossip: m.GossipAddr,
-			Zone: m.Zone, Weight: m.Weight, State: m.State, Alive: m.Alive, Since: m.Since, Epoch: m.Epoch,
+			Region: m.Region, Zone: m.Zone, Weight: m.Weight, State: m.State, Alive: m.Alive, Since: m.Since, Epoch: m.Epoch,
 		}
 	}
 	return out

@@ -71,6 +71,21 @@ func (h healing) Handoff() []admin.Handoff {
 // Behind implements admin.Healing.
 func (h healing) Behind() []ring.NodeID { return h.n.syncer.Behind() }
 
+// RegionLags implements admin.Healing.
+func (h healing) RegionLags() (out []admin.RegionLag) {
+	for _, l := range h.n.syncer.RegionLags() {
+		lag := admin.RegionLag{Region: l.Region}
+		if l.Known {
+			lag.Seconds = new(float64(l.Lag.Milliseconds()+1) / 1000)
+		}
+		if !l.Peer.IsZero() {
+			lag.Peer = h.n.view().Name(l.Peer)
+		}
+		out = append(out, lag)
+	}
+	return out
+}
+
 // Digests implements admin.Healing.
 func (h healing) Digests() (map[int][16]byte, bool) {
 	r := h.n.cluster.Ring()
