@@ -43,7 +43,7 @@ type copyFlags struct {
 
 type backupSave struct {
 	copyFlags `embed:""`
-	R         string `name:"r" default:"quorum" placeholder:"1..N|one|local|quorum|all" help:"Replicas to hear for each key."`
+	R         string `name:"r" placeholder:"1..N|one|local|quorum|all" help:"Replicas to hear for each key. Default: quorum, or local with several regions."`
 	Restart   bool   `help:"Discard an unfinished backup instead of continuing it."`
 }
 
@@ -55,7 +55,8 @@ type backupVerify struct {
 func (backupSave) Help() string {
 	return `A backup holds values with their siblings, content types and expiry, the properties of the buckets and, without
 --bucket, the users. It has every write that a quorum had acknowledged before it began, unless that was replaced since.
-Writes during the backup may or may not be in it.
+Writes during the backup may or may not be in it. With several regions, it reads only the region of the nodes that it
+asks, and may lack the latest writes of other regions; --r all includes them.
 
 The same command continues an interrupted backup, except in a pipe. A file gets its name after it was read again.`
 }
@@ -188,6 +189,9 @@ func (c *backupVerify) Run(ctx context.Context, s *streams) error {
 		return aboutDamage(err)
 	}
 	fmt.Fprintf(s.out, "begun %s\n", info.Begun.Format(time.RFC3339))
+	if info.Region != "" {
+		fmt.Fprintf(s.out, "read in region %q: the latest writes of other regions may be missing\n", info.Region)
+	}
 	if len(info.Prefix) > 0 {
 		fmt.Fprintf(s.out, "only keys that start with %q\n", info.Prefix)
 	}

@@ -84,7 +84,7 @@ func (l spreader) clusterID(ctx context.Context, urls []string, opt client.Optio
 	return id, plain(err)
 }
 
-// urls are the nodes given, or the live members that answer here.
+// urls are the nodes given, or the live members of one region that answer here.
 func (l spreader) urls(ctx context.Context) ([]string, error) {
 	if len(l.URL) > 0 {
 		return l.URL, nil
@@ -100,8 +100,15 @@ func (l spreader) urls(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, plain(err)
 	}
+	region, err := first.Region(ctx)
+	if err != nil {
+		return nil, plain(err)
+	}
 	var urls []string
 	for _, m := range members {
+		if region != "" && m.Region != region { // local reads and writes meet only within a region
+			continue
+		}
 		// A member's address may be of a network that this machine is not in.
 		if u := m.BaseURL(); m.Alive && u != "" && l.mayTell(u) && l.answersAt(ctx, u) {
 			urls = append(urls, u)

@@ -263,6 +263,34 @@ func TestAValueThatTooFewReplicasShowIsNotSaved(t *testing.T) {
 	wantError(t, s.list(t.Context(), trailer{}, true, func(page) error { return nil }), "too few replicas")
 }
 
+func TestABackupOfOneRegionSaysSo(t *testing.T) {
+	lists := make(chan string, 100)
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/kv/") {
+			lists <- r.URL.Path + " " + r.FormValue("r")
+		}
+		w.Header().Set("Dunlin-Node", "n1")
+		_, _ = io.WriteString(w, `{"members":[{"name":"t1","region":"tokyo"},{"name":"n1","region":"nyc"}],"users":[],"keys":[],`+
+			`"buckets":[{"bucket":"b"},{"bucket":"s","consistency":"strong"}]}`)
+	}))
+	defer node.Close()
+	c := must(client.New([]string{node.URL}, client.Options{}))
+	defer c.Close()
+	for r, want := range map[string]struct{ region, r string }{"": {"nyc", "local"}, "all": {"", "all"}} {
+		var notes []string
+		var out bytes.Buffer
+		must(Save(t.Context(), c, Stream{&out}, SaveOptions{R: r, Observer: observe(&notes)}))
+		if info := must(Verify(t.Context(), memory(out.Bytes()))); info.Region != want.region || (len(notes) > 0) != (want.region != "") {
+			t.Errorf("r=%q: region %q, notes %q", r, info.Region, notes)
+		}
+		for len(lists) > 0 {
+			if got := <-lists; got != "/kv/b "+want.r && got != "/kv/s " {
+				t.Errorf("r=%q: listed %s", r, got)
+			}
+		}
+	}
+}
+
 func TestAStrongBucketIsRestoredAsOne(t *testing.T) {
 	fsync := func(c *config.Config) { c.Durability = config.DurabilityFsync }
 	from, to := testnode.Start(t, fsync), testnode.Start(t, fsync)

@@ -16,7 +16,7 @@ import (
 
 // catalogue reads the buckets with their properties, and the users.
 func (s *saver) catalogue(ctx context.Context) (Catalogue, error) {
-	cat := Catalogue{Format: format, Cluster: s.Cluster, Begun: time.Now().UTC(), Prefix: []byte(s.Prefix), Chosen: s.Buckets, Buckets: []Bucket{}}
+	cat := Catalogue{Format: format, Cluster: s.Cluster, Region: s.region, Begun: time.Now().UTC(), Prefix: []byte(s.Prefix), Chosen: s.Buckets, Buckets: []Bucket{}}
 	listed, missing, err := s.client.BucketProperties(ctx)
 	switch {
 	case err != nil:
@@ -31,7 +31,7 @@ func (s *saver) catalogue(ctx context.Context) (Catalogue, error) {
 	}
 	defaults, err := s.client.Bucket(rand.Text()).Properties(ctx) // no such bucket exists
 	if status(err) == http.StatusForbidden {
-		defaults, err = client.Properties{"r": "quorum", "w": "quorum", "conflict": "siblings"}, nil
+		defaults, err = client.Properties{"r": s.majority, "w": s.majority, "conflict": "siblings"}, nil
 	}
 	if err != nil {
 		return cat, fmt.Errorf("reading the default properties: %w", err)

@@ -36,6 +36,7 @@ const (
 type Catalogue struct {
 	Format  int           `json:"dunlin_backup"`
 	Cluster string        `json:"cluster"`
+	Region  string        `json:"region,omitempty"` // the region that was read, if the cluster has several and the backup did not hear all
 	Begun   time.Time     `json:"begun"`
 	Prefix  []byte        `json:"prefix,omitempty"`
 	Chosen  []string      `json:"chosen,omitempty"` // the buckets that were asked for; none: all

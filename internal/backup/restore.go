@@ -56,12 +56,13 @@ type Restored struct {
 // restorer is one run of Restore.
 type restorer struct {
 	RestoreOptions
-	client *client.Client
-	into   map[string]string // the name in the cluster of each bucket that is restored
-	strong map[string]bool   // by the name in the cluster
-	writer *bulk.Writer
-	pace   pacer
-	done   Totals // given to the writer
+	client   *client.Client
+	into     map[string]string // the name in the cluster of each bucket that is restored
+	strong   map[string]bool   // by the name in the cluster
+	majority string            // r and w in the buckets that are not strong
+	writer   *bulk.Writer
+	pace     pacer
+	done     Totals // given to the writer
 
 	mu     sync.Mutex // guards result and sample
 	result Restored
@@ -83,12 +84,15 @@ func Restore(ctx context.Context, c *client.Client, src Source, opt RestoreOptio
 		return r.result, err
 	}
 	r.result.Damages = info.Damages
+	if _, r.majority, err = majorityOf(ctx, c); err != nil {
+		return r.result, err
+	}
 	if err := r.prepare(ctx, info.Catalogue); err != nil {
 		return r.result, err
 	}
 	r.Begin(total)
 	// The writes get no fixed IDs: a node would take a second restore of a key for a repetition of the first, and ignore it.
-	options := bulk.WriterOptions{Existing: bulk.Keep, Empty: opt.Existing == Refuse, NoTTL: true, W: "quorum", Strong: r.strong}
+	options := bulk.WriterOptions{Existing: bulk.Keep, Empty: opt.Existing == Refuse, NoTTL: true, W: r.majority, Strong: r.strong}
 	if opt.Existing == Replace {
 		options.Existing = bulk.Replace
 	}
@@ -162,10 +166,10 @@ func (r *restorer) prepare(ctx context.Context, cat Catalogue) error {
 	inUse := map[string]bool{}
 	for _, b := range chosen {
 		name := r.into[b.Name]
-		inUse[name], err = holdsKeys(ctx, r.client.Bucket(name), "")
+		inUse[name], err = r.holdsKeys(ctx, name, "")
 		inTheWay := inUse[name] && r.Existing == Refuse
 		if inTheWay && prefix != "" {
-			inTheWay, err = holdsKeys(ctx, r.client.Bucket(name), prefix)
+			inTheWay, err = r.holdsKeys(ctx, name, prefix)
 		}
 		if err != nil {
 			return fmt.Errorf("bucket %s: %w", name, err)
@@ -194,8 +198,12 @@ func (r *restorer) prepare(ctx context.Context, cat Catalogue) error {
 	return nil
 }
 
-func holdsKeys(ctx context.Context, b *client.Bucket, prefix string) (bool, error) {
-	for _, err := range b.All(ctx, client.List{Prefix: prefix, R: "quorum", Timeout: pageTimeout}) {
+func (r *restorer) holdsKeys(ctx context.Context, bucket, prefix string) (bool, error) {
+	b, opt := r.client.Bucket(bucket), client.List{Prefix: prefix, R: r.majority, Timeout: pageTimeout}
+	if p, err := b.Properties(ctx); err == nil && p["consistency"] == "strong" { // else the listing reports what is wrong
+		opt.R = ""
+	}
+	for _, err := range b.All(ctx, opt) {
 		return err == nil, err
 	}
 	return false, nil
@@ -255,7 +263,7 @@ func (r *restorer) count(record bulk.Record, res bulk.Result) {
 
 // readBack checks that a key holds each value of the record that has not expired.
 func (r *restorer) readBack(ctx context.Context, record bulk.Record) error {
-	opt := client.Read{R: "quorum"}
+	opt := client.Read{R: r.majority}
 	if r.strong[record.Bucket] {
 		opt.R = ""
 	}

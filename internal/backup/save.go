@@ -2,11 +2,13 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -44,7 +46,7 @@ type SaveOptions struct {
 	Cluster string   // identifies the cluster, so that no other one continues the backup
 	Buckets []string // none: all, and the users
 	Prefix  string
-	R       string // replicas to hear for each key
+	R       string // replicas to hear for each key; "": a majority in the region of the nodes that are asked
 	Rate    int64  // bytes of values a second; 0: no limit
 	Restart bool   // discard an unfinished backup
 	Observer
@@ -57,10 +59,12 @@ const pageTimeout = 30 * time.Second
 // saver is one run of Save.
 type saver struct {
 	SaveOptions
-	client *client.Client
-	target Target
-	packer *zstd.Encoder
-	info   Info // of the parts that are written
+	client   *client.Client
+	target   Target
+	region   string // as Catalogue.Region
+	majority string // the cluster's default r and w
+	packer   *zstd.Encoder
+	info     Info // of the parts that are written
 
 	lines bytes.Buffer // of the next part
 	next  trailer
@@ -74,6 +78,9 @@ func Save(ctx context.Context, c *client.Client, target Target, opt SaveOptions)
 	}
 	s := &saver{SaveOptions: opt, client: c, target: target}
 	if s.packer, err = newPacker(); err != nil {
+		return info, err
+	}
+	if err := s.chooseR(ctx); err != nil {
 		return info, err
 	}
 	store, isStore := target.(Store)
@@ -101,6 +108,21 @@ func Save(ctx context.Context, c *client.Client, target Target, opt SaveOptions)
 	return info, store.Commit(ctx, info)
 }
 
+// chooseR sets the default of R, and notes what a backup of one region may lack.
+func (s *saver) chooseR(ctx context.Context) (err error) {
+	if s.region, s.majority, err = majorityOf(ctx, s.client); err != nil {
+		return err
+	}
+	if s.R = cmp.Or(s.R, s.majority); strings.EqualFold(s.R, "all") {
+		s.region = ""
+	}
+	if s.region != "" {
+		s.Note(fmt.Sprintf("reading region %s; writes of other regions may be missing if they are newer than its lag, which dunlin status shows there; "+
+			"--r all hears every region", s.region))
+	}
+	return nil
+}
+
 // resume cuts the store after its last whole part.
 func (s *saver) resume(ctx context.Context, store Store) error {
 	if s.Restart {
@@ -113,6 +135,9 @@ func (s *saver) resume(ctx context.Context, store Store) error {
 	if info.last.Part > 0 {
 		if info.Cluster != s.Cluster || string(info.Prefix) != s.Prefix || fmt.Sprint(info.Chosen) != fmt.Sprint(s.Buckets) {
 			return errors.New("an unfinished backup of another cluster, --bucket or --prefix is in the way; finish it, or give --restart to discard it")
+		}
+		if info.Region != s.region {
+			return errors.New("an unfinished backup that has read other regions is in the way; finish it with the same --url and --r, or give --restart to discard it")
 		}
 		s.Note(fmt.Sprintf("continuing the backup of %s after %d keys; --restart begins a new one", info.Begun.Format(time.RFC3339), info.Keys))
 		s.info = info
@@ -155,6 +180,9 @@ type page struct {
 func (s *saver) list(ctx context.Context, from trailer, values bool, yield func(page) error) error {
 	for _, b := range s.info.Buckets {
 		opt := client.List{Prefix: s.Prefix, R: s.R, Values: values, Limit: 4000, Timeout: pageTimeout}
+		if b.Properties["consistency"] == "strong" {
+			opt.R = "" // it has one way to be read
+		}
 		if b.Name < from.Bucket {
 			continue
 		} else if b.Name == from.Bucket {
