@@ -4,7 +4,11 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-RUN CGO_ENABLED=0 go build -pgo cmd/dunlin/load.pgo -trimpath -ldflags="-s -w" -o /out/dunlin ./cmd/dunlin && mkdir -p /out/data
+# For "dunlin version". A clone needs no COMMIT; a linked work tree or a build from a URL does.
+ARG COMMIT
+RUN CGO_ENABLED=0 go build -pgo cmd/dunlin/load.pgo -trimpath -buildvcs=false -o /out/dunlin \
+      -ldflags="-s -w -X github.com/dunlindb/dunlin/internal/version.linked=${COMMIT:-$(sh packaging/head-commit)}" ./cmd/dunlin && \
+    mkdir -p /out/data
 
 FROM scratch
 COPY --from=build /out/dunlin /dunlin

@@ -20,6 +20,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/staleness"
+	"github.com/dunlindb/dunlin/internal/version"
 	"github.com/dunlindb/dunlin/internal/vitals"
 	"github.com/dunlindb/dunlin/internal/watch"
 	"github.com/dunlindb/dunlin/ring"
@@ -40,10 +41,10 @@ type Deps struct {
 	// Vitals counts the requests for keys; nil: a recorder that nobody samples.
 	Vitals *vitals.Recorder
 	// Peers carries questions to other nodes.
-	Peers   admin.Peers
-	Self    ring.NodeID
-	Name    string // of this node
-	Version string // of the program
+	Peers admin.Peers
+	Self  ring.NodeID
+	Name  string       // of this node
+	Build version.Info // of the program
 	// Registry is what /metrics shows, and where New registers its own metrics.
 	Registry *prometheus.Registry
 	Log      *slog.Logger     // nil: slog.Default
@@ -189,7 +190,7 @@ func New(d Deps, opt Options) (*Handler, error) {
 func (a *api) newAdmin() *admin.API {
 	d := a.deps
 	return admin.New(admin.Deps{
-		Self: d.Self, Name: d.Name, Version: d.Version,
+		Self: d.Self, Name: d.Name, Version: d.Build.String(),
 		Buckets: d.Buckets, Access: d.Access, Cluster: d.Cluster, Healing: d.Healing, Membership: d.Membership, Peers: d.Peers, Measured: d.Measured, Vitals: d.Vitals,
 		Epochs: a.epochs, NameOf: a.nameOf, Judge: a.judge,
 		Credentials: func() (bool, string) { return a.required.Load(), a.exposed() },

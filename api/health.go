@@ -46,9 +46,11 @@ func writeText(w http.ResponseWriter, text string) *web.Problem {
 
 func (a *api) version(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Problem {
 	return web.WriteJSON(w, http.StatusOK, struct {
-		Version string `json:"version"`
-		Go      string `json:"go"`
-		Node    string `json:"node"`
-		ID      string `json:"id"`
-	}{a.deps.Version, runtime.Version(), a.deps.Name, a.deps.Self.String()})
+		Version  string `json:"version"`
+		Commit   string `json:"commit"`
+		Modified bool   `json:"modified"`
+		Go       string `json:"go"`
+		Node     string `json:"node"`
+		ID       string `json:"id"`
+	}{a.deps.Build.Version, a.deps.Build.Commit, a.deps.Build.Modified, runtime.Version(), a.deps.Name, a.deps.Self.String()})
 }

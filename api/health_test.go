@@ -17,7 +17,7 @@ func TestHealthAndMetrics(t *testing.T) {
 	if got := w.want(200, "GET", "/readyz", "").Body.String(); got != "ok\ndegraded: disk full: so and so\n" {
 		t.Errorf("readyz %q", got)
 	}
-	if got := w.want(200, "GET", "/version", ""); !strings.Contains(got.Body.String(), `"version":"1.2.3"`) || got.Header().Get("Server") != "dunlin/1.2.3" {
+	if got := w.want(200, "GET", "/version", ""); !strings.Contains(got.Body.String(), `"version":"1.2.3","commit":"0123456789ab","modified":false`) || got.Header().Get("Server") != "dunlin/1.2.3" {
 		t.Errorf("version %s", got.Body)
 	}
 	w.put("/kv/b/k", "v")

@@ -64,7 +64,7 @@ const statusGone = 499
 // outermost sets the headers that every answer has, bounds the time for a client to send a body, and answers if a handler panics.
 func (a *api) outermost(next http.Handler) http.Handler {
 	// All answers share these values, which saves an allocation for each.
-	versioned, bare, nosniff, node := []string{"dunlin/" + a.deps.Version}, []string{"dunlin"}, []string{"nosniff"}, []string{a.deps.Name}
+	versioned, bare, nosniff, node := []string{"dunlin/" + a.deps.Build.Version}, []string{"dunlin"}, []string{"nosniff"}, []string{a.deps.Name}
 	noStore := []string{"no-store"}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h, server := w.Header(), versioned

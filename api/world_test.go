@@ -18,6 +18,7 @@ import (
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/staleness"
+	"github.com/dunlindb/dunlin/internal/version"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -160,7 +161,7 @@ func newWorld(t testing.TB, opt Options) *world {
 	w.Node = apitest.NewNode(t, w.kv.now)
 	var err error
 	w.handler, err = New(Deps{
-		KV: kv.New(w.kv, kv.Options{Now: w.kv.now}), Buckets: w.Buckets, Access: w.Access, Cluster: w.Cluster, Self: apitest.Self, Name: "n1", Version: "1.2.3",
+		KV: kv.New(w.kv, kv.Options{Now: w.kv.now}), Buckets: w.Buckets, Access: w.Access, Cluster: w.Cluster, Self: apitest.Self, Name: "n1", Build: version.Info{Version: "1.2.3", Commit: "0123456789ab"},
 		Watch:      w.Watch,
 		Explain:    fakeExplainer{},
 		Healing:    w.Healing,

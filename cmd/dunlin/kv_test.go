@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -47,18 +46,6 @@ func TestQuoteArg(t *testing.T) {
 func TestStrangeVariables(t *testing.T) {
 	got := strangeVariables([]string{"DUNLIN_W=1", "DUNLIN_URL=x", "DUNLIN_CONFIG=x", "DUNLIN_WW=1", "PATH=/"})
 	if !slices.Equal(got, []string{"DUNLIN_WW"}) {
-		t.Error(got)
-	}
-}
-
-func TestVersionLine(t *testing.T) {
-	info := &debug.BuildInfo{Main: debug.Module{Version: "v1.2.3"}, Settings: []debug.BuildSetting{
-		{Key: "vcs.revision", Value: "0123456789abcdef"}, {Key: "vcs.modified", Value: "true"},
-	}}
-	if got := versionLine(info); !strings.HasPrefix(got, "dunlin v1.2.3 0123456789ab with local changes go") {
-		t.Error(got)
-	}
-	if got := versionLine(nil); !strings.HasPrefix(got, "dunlin unknown go") {
 		t.Error(got)
 	}
 }

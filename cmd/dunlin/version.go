@@ -3,36 +3,14 @@ package main
 import (
 	"fmt"
 	"runtime"
-	"runtime/debug"
+
+	"github.com/dunlindb/dunlin/internal/version"
 )
 
 type versionCmd struct{}
 
 // Run prints one line.
 func (versionCmd) Run(s *streams) error {
-	info, _ := debug.ReadBuildInfo()
-	_, err := fmt.Fprintln(s.out, versionLine(info))
+	_, err := fmt.Fprintf(s.out, "dunlin %s %s %s/%s\n", version.Get(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 	return err
-}
-
-// versionLine is the module version, or the commit of a build from a working
-// tree, and the Go version.
-func versionLine(info *debug.BuildInfo) string {
-	version, commit, dirty := "unknown", "", ""
-	if info != nil {
-		if v := info.Main.Version; v != "" {
-			version = v
-		}
-		for _, s := range info.Settings {
-			switch s.Key {
-			case "vcs.revision":
-				commit = " " + s.Value[:min(len(s.Value), 12)]
-			case "vcs.modified":
-				if s.Value == "true" {
-					dirty = " with local changes"
-				}
-			}
-		}
-	}
-	return fmt.Sprintf("dunlin %s%s%s %s %s/%s", version, commit, dirty, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }

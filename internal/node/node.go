@@ -147,7 +147,7 @@ func Start(ctx context.Context, cfg config.Config, log *slog.Logger, deps Deps) 
 	}
 	n := &Node{cfg: cfg, deps: deps, log: log.With("node", cfg.Name), failed: make(chan error, 1), gate: &lifecycle.Gate{}, life: lifecycle.New()}
 	n.registry, n.vitals = prometheus.NewRegistry(), vitals.New()
-	n.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	n.registry.MustRegister(buildInfo(), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	// Each step needs the ones before it: the disk says who this node is; the listeners must be open before others
 	// are told their addresses; clients are answered (with "not ready") while the cluster is being found.
 	for _, step := range []func(context.Context) error{

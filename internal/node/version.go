@@ -1,20 +1,19 @@
 package node
 
-import "runtime/debug"
+import (
+	"runtime"
+	"strconv"
 
-// Version is the program's version, as it was built: a release's number, else the commit.
-func Version() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return "unknown"
-	}
-	if v := info.Main.Version; v != "" && v != "(devel)" {
-		return v
-	}
-	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" {
-			return s.Value[:min(len(s.Value), 12)]
-		}
-	}
-	return "devel"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/dunlindb/dunlin/internal/version"
+)
+
+// buildInfo is the metric whose labels describe the program.
+func buildInfo() prometheus.Collector {
+	v := version.Get()
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "dunlin_build_info", Help: "Always 1. The labels describe the program.",
+		ConstLabels: prometheus.Labels{"version": v.Version, "commit": v.Commit, "modified": strconv.FormatBool(v.Modified), "go": runtime.Version()},
+	}, func() float64 { return 1 })
 }

@@ -150,6 +150,12 @@ func composeStory(t *testing.T, composer []string) {
 	t.Logf("up --build took %.0f s", time.Since(start).Seconds())
 	c.healthy(nodes...)
 	imageIsSmall(t)
+	// In a linked work tree, .git is a file that points outside the build's context.
+	if info, err := os.Stat("../../../.git"); err == nil && info.IsDir() {
+		if got := do(time.Minute, "exec", "-T", "n1", "/dunlin", "version"); !strings.Contains(got, headCommit(t)) {
+			t.Errorf("the image does not know its commit: %s", got)
+		}
+	}
 
 	first := 8001
 	url := func(i int, path string) string { return fmt.Sprintf("http://127.0.0.1:%d%s", first+i%3, path) }

@@ -27,6 +27,7 @@ var floors = map[string]int{
 	"internal/certs":            0, // certificates and their files
 	"client":                    0, // the public client: knows HTTP only
 	"internal/proof/loadgen":    0, // measures any server, ours over HTTP
+	"internal/version":          0,
 	"internal/vitals":           0,
 	"internal/proof/browser":    0, // in a module of its own
 	"internal/fleet":            0, // runs processes
@@ -70,6 +71,7 @@ var floors = map[string]int{
 	"internal/proof/house":      10,
 	"internal/proof/bench":      10, // measures programs, is none of the product
 	"internal/proof/bench/grpc": 10, // the same, in a module of its own
+	"packaging/kubernetes":      10, // tests of the manifest, in a module of its own
 }
 
 // split packages have packages in their directory. These stand on the same floor and may import each other, but not
