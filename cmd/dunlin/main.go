@@ -45,8 +45,12 @@ type cli struct {
 	User      userCmd      `cmd:"" help:"Make users, tokens and rights, and take them back."`
 	Token     tokenCmd     `cmd:"" help:"Make a credential for the operator of a cluster."`
 	Health    healthCmd    `cmd:"" help:"Tell by exit code whether the node on this machine is ready (for container health checks)."`
-	Version   versionCmd   `cmd:"" help:"Print the version."`
-	LabNode   labNodeCmd   `cmd:"" hidden:"" help:"Run one node of dev --lab."`
+	Version   versionCmd   `cmd:"" help:"Print the version and the commit."`
+
+	Completion completionCmd `cmd:"" help:"Print the script that makes a shell complete commands and flags."`
+	Complete   completeCmd   `cmd:"" name:"__complete" hidden:"" help:"Complete a command line, for those scripts."`
+
+	LabNode labNodeCmd `cmd:"" hidden:"" help:"Run one node of dev --lab."`
 }
 
 // streams are where a command reads and writes.
