@@ -3,12 +3,21 @@
 TORTURE ?= 10m
 SIM ?= forever
 MUTANTS ?= all
+PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
+DIST ?= dist
 
-.PHONY: build test ci sim mutants torture bench pgo baseline benchstat
+.PHONY: build release image test ci sim mutants torture bench pgo baseline benchstat
 
 # With the profile of a load: a little less CPU, and a compilation of everything for it.
 build:
 	go build -pgo cmd/dunlin/load.pgo -o dunlin ./cmd/dunlin
+
+# Tarballs, Debian packages and checksums. Each of the PLATFORMS takes some minutes the first time.
+release:
+	packaging/release $(DIST) $(PLATFORMS)
+
+image:
+	docker build --build-arg COMMIT=$$([ ! -e .git ] || git rev-parse HEAD) -t dunlin:latest .
 
 test:
 	go test ./...
