@@ -79,8 +79,8 @@ func TestList(t *testing.T) {
 		t.Errorf("listed with R=%d", got)
 	}
 	w.want(200, "GET", "/kv/b?pr=3&sloppy=false", "")
-	if got := w.kv.lastList().AtLeast; got != 3 {
-		t.Errorf("pr=3 listed with R=%d", got)
+	if got := w.kv.lastList().PR; got != 3 {
+		t.Errorf("pr=3 listed with PR=%d", got)
 	}
 	link := w.want(200, "GET", "/kv/b?limit=2&prefix=k", "").Header().Get("Link")
 	if link != `</kv/b?after=k001&limit=2&prefix=k>; rel="next"` {

@@ -59,7 +59,7 @@ func TestLimitsOfQuorumsInRegions(t *testing.T) {
 		}
 	}
 	w.want(200, "GET", "/kv/b?pr=3", "")
-	if l := w.kv.lastList(); l.R != coordinator.Local || l.AtLeast != 3 {
+	if l := w.kv.lastList(); l.R != coordinator.Local || l.PR != 3 {
 		t.Errorf("a listing with pr=3 is not local: %+v", l)
 	}
 }

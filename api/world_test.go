@@ -104,7 +104,7 @@ func (k *replicaKV) List(ctx context.Context, req coordinator.ListRequest) (coor
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.lists = append(k.lists, req)
-	if k.listers > 0 && ofThree(req.R) > k.listers {
+	if k.listers > 0 && max(ofThree(req.R), req.PR, req.AtLeast) > k.listers {
 		return coordinator.ListPage{}, &coordinator.QuorumError{Kind: coordinator.Unavailable, Parameter: "r", Required: req.R, Acked: k.listers, N: 3}
 	}
 	var keys []string

@@ -87,16 +87,9 @@ func (l *lister) addPart(ctx context.Context) (done bool, err error) {
 func (l *lister) hearsExtra() bool { return l.Sloppy && l.hears.Count > max(l.R.Count, l.PR) }
 
 func (l *lister) nextKeys(ctx context.Context) (coordinator.ListPage, error) {
-	req := coordinator.ListRequest{Bucket: l.Bucket, Prefix: l.Prefix, After: l.page.Next, Limit: l.Limit - len(l.page.Keys), R: l.hears.Word}
+	req := coordinator.ListRequest{Bucket: l.Bucket, Prefix: l.Prefix, After: l.page.Next, Limit: l.Limit - len(l.page.Keys), R: l.hears.Word, PR: l.PR}
 	if l.Session != nil {
 		req.AtLeast = l.hears.Count
-	}
-	switch { // only primaries list keys
-	case l.PR <= l.hears.Count:
-	case req.R == coordinator.Local:
-		req.AtLeast = l.PR
-	default:
-		req.R = l.PR
 	}
 	if l.hearsExtra() {
 		var cancel func()
