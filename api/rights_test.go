@@ -64,6 +64,8 @@ var admitted = map[string]string{
 	"POST /cluster/replace/{node}":        adminsOfAll,
 	"POST /cluster/update/{node}":         adminsOfAll,
 	"POST /cluster/cancel":                adminsOfAll,
+	"POST /cluster/add-region/{region}":   adminsOfAll,
+	"POST /cluster/drop-region/{region}":  adminsOfAll,
 
 	"GET /access/users":                          adminsOfAll,
 	"PUT /access/users/{user}":                   adminsOfAll,

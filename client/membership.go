@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -11,8 +12,8 @@ import (
 
 // Change is a change of the members of a cluster.
 type Change struct {
-	Action string  // join and bucket (plans only), leave, remove, replace, update or cancel
-	Node   string  // name or id of the node that it is about; of a forced removal, several with commas between
+	Action string  // join and bucket (plans only), leave, remove, replace, update, cancel, add-region or drop-region
+	Node   string  // name or id of the node that it is about; of remove, one or several with commas between
 	Weight int     // of update and join; 0: as it is
 	Zone   *string // of update and join; nil: as it is
 	// Force, of remove: a majority of the members is lost for good, and those that are left go on alone. AtRisk has to be
@@ -25,6 +26,8 @@ type Change struct {
 	// Bucket and N, of bucket: its number of replicas becomes N; 0: the cluster's. A PUT of its properties makes the change.
 	Bucket string
 	N      int
+	// Region is the one that add-region or drop-region is about, or that of the node in a plan of a join.
+	Region string
 }
 
 // Plan is what a change would do. That of a bucket's n is about the bucket's partitions alone.
@@ -41,6 +44,8 @@ type Plan struct {
 	Nodes      []PlanShare `json:"nodes"`
 	// StrongAtRisk names the strong buckets in which some keys lose a majority of their replicas.
 	StrongAtRisk []string `json:"strong_buckets_at_risk,omitempty"`
+	// SizeUnknown says that Bytes and Seconds are 0 because the node that made the plan holds no copies to estimate from.
+	SizeUnknown bool `json:"size_unknown,omitempty"`
 }
 
 // PlanShare is what a change would do to one node, in partitions.
@@ -53,6 +58,7 @@ type PlanShare struct {
 	After  int    `json:"partitions_after"`
 	Gains  int    `json:"gains"`
 	Loses  int    `json:"loses"`
+	Region string `json:"region,omitempty"` // empty in a cluster without regions
 }
 
 // Transfers is how far a change of the members has come, as one node knows.
@@ -101,6 +107,9 @@ func (c *Client) Plan(ctx context.Context, ch Change) (Plan, error) {
 	if ch.Node != "" {
 		q.Set("node", ch.Node)
 	}
+	if ch.Region != "" {
+		q.Set("region", ch.Region)
+	}
 	var out Plan
 	return out, c.getInto(ctx, "/cluster/plan", q, &out)
 }
@@ -109,8 +118,8 @@ func (c *Client) Plan(ctx context.Context, ch Change) (Plan, error) {
 // the outcome is not known, look at Transfers.
 func (c *Client) Apply(ctx context.Context, ch Change) (epoch uint64, err error) {
 	path := "/cluster/" + ch.Action
-	if ch.Node != "" {
-		path += "/" + url.PathEscape(ch.Node)
+	if name := cmp.Or(ch.Node, ch.Region); name != "" {
+		path += "/" + url.PathEscape(name)
 	}
 	q := ch.query()
 	if ch.Force || ch.LoseStrong {

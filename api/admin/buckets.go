@@ -205,11 +205,7 @@ func (a *API) place(r *http.Request, bucket string, to placement) (epoch uint64,
 	c := MemberChange{Action: "bucket", Bucket: bucket, N: l.NFor(bucket), Strong: to.strong && !newest.Strong(bucket)}
 	property := "consistency"
 	if to.n != nil && *to.n != c.N {
-		keys, members := "keys of this bucket", len(l.Members)
-		if a.deps.Epochs().Regional() {
-			keys, members = "in each region, "+keys, largestRegion(newest)
-		}
-		property, cost = "n", FewerReplicas(keys, min(c.N, members), *to.n, members)
+		property, cost = "n", strings.Join(FewerReplicas("keys of this bucket", l, l, c.N, *to.n), "; ")
 		c.N = *to.n
 	} else if !c.Strong {
 		return 0, "", nil

@@ -84,7 +84,7 @@ func (a *API) Ring(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Pro
 	}
 	for _, b := range l.Buckets {
 		first, _ := rg.PartitionsOf(b.Bucket)
-		doc.Buckets = append(doc.Buckets, numbered{b.Bucket, rg.NOf(first), first})
+		doc.Buckets = append(doc.Buckets, numbered{b.Bucket, min(b.N, largestRegion(rg)), first})
 	}
 	place := map[ring.NodeID]int{}
 	for i, m := range rg.Members() {

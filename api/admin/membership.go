@@ -35,11 +35,12 @@ var (
 
 // MemberChange is a change that an operator asks for.
 type MemberChange struct {
-	Action string  // join (plans only), leave, remove, replace, update, cancel, bucket
-	Node   string  // name or id
+	Action string  // join (plans only), leave, remove, replace, update, cancel, bucket, add-region, drop-region
+	Node   string  // name or id; of remove, a comma list of them
+	Region string  // of add-region, drop-region and join
 	Weight int     // 0: as it is
 	Zone   *string // nil: as it is
-	Force  bool    // of remove: Node is a comma list, a majority is lost, and the remaining members go on alone
+	Force  bool    // of remove: a majority is lost, and the remaining members go on alone
 	Bucket string  // of bucket: its number of replicas becomes N
 	N      int
 	Strong bool // of bucket: it becomes strong
@@ -78,14 +79,18 @@ func changeOf(action, node string, q web.Query) (MemberChange, *web.Problem) {
 	return c, nil
 }
 
-var planActions = []string{"join", "leave", "remove", "replace", "update", "cancel", "bucket"}
+var planActions = []string{"join", "leave", "remove", "replace", "update", "cancel", "bucket", "add-region", "drop-region"}
 
 // planned reads the change that a plan is asked for.
 func planned(q web.Query) (MemberChange, *web.Problem) {
 	action := q.Value("action")
 	switch {
 	case !slices.Contains(planActions, action):
-		return MemberChange{}, web.BadParameter("action", "action="+web.Shorten(action)+"; use join, leave, remove, replace, update, cancel or bucket")
+		return MemberChange{}, web.BadParameter("action", "action="+web.Shorten(action)+"; use join, leave, remove, replace, update, cancel, bucket, add-region or drop-region")
+	case action == "add-region" || action == "drop-region":
+		return plannedRegion(action, q)
+	case q.Value("region") != "" && action != "join":
+		return MemberChange{}, web.BadParameter("region", "region is for join, add-region and drop-region; a member never changes its region")
 	case action == "bucket":
 		return plannedBucket(q)
 	case q.Value("bucket") != "" || q.Value("n") != "":
@@ -97,6 +102,7 @@ func planned(q web.Query) (MemberChange, *web.Problem) {
 	if p != nil {
 		return c, p
 	}
+	c.Region = q.Value("region")
 	if c.Force, p = q.Boolean("force", false); p == nil && c.Force && c.Action != "remove" {
 		p = web.BadParameter("force", "force is for remove")
 	}
@@ -105,16 +111,32 @@ func planned(q web.Query) (MemberChange, *web.Problem) {
 
 // plannedBucket reads the change for a plan of a bucket's new n. If n is not given, the bucket gets the cluster's n.
 func plannedBucket(q web.Query) (MemberChange, *web.Problem) {
-	for _, other := range []string{"node", "force", "weight", "zone"} {
-		if _, given := q.Get(other); given {
-			return MemberChange{}, web.BadParameter(other, other+" is not for action=bucket")
-		}
+	if p := notFor("bucket", q, "node", "force", "weight", "zone"); p != nil {
+		return MemberChange{}, p
 	}
 	if p := web.CheckBucket(q.Value("bucket")); p != nil {
 		return MemberChange{}, p
 	}
 	n, p := q.Number("n", 0, 1, maxN)
 	return MemberChange{Action: "bucket", Bucket: q.Value("bucket"), N: n}, p
+}
+
+// plannedRegion reads the change for a plan that adds or drops a region.
+func plannedRegion(action string, q web.Query) (MemberChange, *web.Problem) {
+	if q.Value("region") == "" {
+		return MemberChange{}, web.BadParameter("region", "region is missing: the name of the region that the plan is about")
+	}
+	return MemberChange{Action: action, Region: q.Value("region")}, notFor(action, q, "node", "force", "weight", "zone", "bucket", "n")
+}
+
+// notFor refuses parameters that an action does not have.
+func notFor(action string, q web.Query, parameters ...string) *web.Problem {
+	for _, name := range parameters {
+		if _, given := q.Get(name); given {
+			return web.BadParameter(name, name+" is not for action="+action)
+		}
+	}
+	return nil
 }
 
 // Plan shows what a change of the members would move.
@@ -150,6 +172,9 @@ func Change(action string) Handler {
 		c, p := changeOf(action, node, q)
 		if p != nil {
 			return p
+		}
+		if c.Region, err = url.PathUnescape(r.PathValue("region")); err != nil {
+			return web.BadParameter("region", "the path cannot be read: "+err.Error())
 		}
 		if p := a.checkRisk(r.Context(), q, &c); p != nil {
 			return p

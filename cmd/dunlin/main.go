@@ -37,9 +37,10 @@ type cli struct {
 	Staleness stalenessCmd `cmd:"" help:"Show for each R and W how often reads miss a write, and what the choice costs."`
 	Plan      planCmd      `cmd:"" help:"Show what a change of the members would move, and change nothing."`
 	Leave     leaveCmd     `cmd:"" help:"Let a member go: it hands over what it holds first."`
-	Remove    removeCmd    `cmd:"" help:"Give up a member that is stopped for good."`
+	Remove    removeCmd    `cmd:"" help:"Give up members that are stopped for good."`
 	Replace   replaceCmd   `cmd:"" help:"Let a new node take the place of a member whose disk is lost."`
 	Update    updateCmd    `cmd:"" help:"Give a member another weight or zone."`
+	Region    regionCmd    `cmd:"" help:"Add or drop a region that holds copies of every key."`
 	Cancel    cancelCmd    `cmd:"" help:"Take back the change of the members that is under way."`
 	Cert      certCmd      `cmd:"" help:"Make certificates and a secret for a cluster of your own."`
 	User      userCmd      `cmd:"" help:"Make users, tokens and rights, and take them back."`

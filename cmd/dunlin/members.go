@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,7 +30,7 @@ type leaveCmd struct {
 
 type removeCmd struct {
 	changeFlags `embed:""`
-	Nodes       []string `arg:"" help:"Name of the member that is stopped for good. What only it holds is lost. With --force, of all that are lost."`
+	Nodes       []string `arg:"" help:"Names of the members that are stopped for good, such as all of a lost region. What only they hold is lost."`
 	Force       bool     `help:"A majority of the members is lost for good: those that are left go on alone. Names the partitions whose data is lost. Who was given up so is refused, should it come back, until its directory is empty."`
 }
 
@@ -51,10 +52,11 @@ type cancelCmd struct {
 
 type planCmd struct {
 	nodes  `embed:""`
-	Action string  `arg:"" enum:"join,leave,remove,replace,update,cancel,bucket" help:"join, leave, remove, replace, update, cancel or bucket."`
-	Node   string  `arg:"" optional:"" name:"name" help:"Name of the node, or of the bucket, that it is about."`
+	Action string  `arg:"" enum:"join,leave,remove,replace,update,cancel,bucket,add-region,drop-region" help:"join, leave, remove, replace, update, cancel, bucket, add-region or drop-region."`
+	Node   string  `arg:"" optional:"" name:"name" help:"Name of the node, bucket or region that it is about. For remove, several with commas between."`
 	Weight int     `placeholder:"NUMBER" help:"For join and update."`
 	Zone   *string `placeholder:"ZONE" help:"For join and update."`
+	Region string  `placeholder:"REGION" help:"For join."`
 	N      int     `placeholder:"NUMBER" help:"For bucket: how many replicas its keys get; the cluster's n if it is left out."`
 }
 
@@ -65,10 +67,8 @@ func (c *leaveCmd) Run(ctx context.Context, s *streams) error {
 
 // Run makes the change.
 func (c *removeCmd) Run(ctx context.Context, s *streams) error {
-	if len(c.Nodes) > 1 && !c.Force {
-		return errors.New("remove one member after another; several at once only with --force, when a majority is lost for good")
-	}
-	return c.change(ctx, s, client.Change{Action: "remove", Node: strings.Join(c.Nodes, ","), Force: c.Force})
+	names := strings.Fields(strings.ReplaceAll(strings.Join(c.Nodes, " "), ",", " "))
+	return c.change(ctx, s, client.Change{Action: "remove", Node: strings.Join(names, ","), Force: c.Force})
 }
 
 // Run makes the change.
@@ -92,11 +92,14 @@ func (c *cancelCmd) Run(ctx context.Context, s *streams) error {
 // Run prints what a change would do.
 func (c *planCmd) Run(ctx context.Context, s *streams) error {
 	if c.Node == "" && c.Action != "cancel" {
-		return fmt.Errorf("plan %s: the name of the node or bucket is missing", c.Action)
+		return fmt.Errorf("plan %s: the name of the node, bucket or region is missing", c.Action)
 	}
-	ch := client.Change{Action: c.Action, Node: c.Node, Weight: c.Weight, Zone: c.Zone, N: c.N}
-	if c.Action == "bucket" {
+	ch := client.Change{Action: c.Action, Node: c.Node, Weight: c.Weight, Zone: c.Zone, N: c.N, Region: c.Region}
+	switch c.Action {
+	case "bucket":
 		ch.Node, ch.Bucket = "", c.Node
+	case "add-region", "drop-region":
+		ch.Node, ch.Region = "", c.Node
 	}
 	cluster, err := c.connect(ctx, client.Options{Tries: 2})
 	if err != nil {
@@ -151,16 +154,14 @@ func showPlan(ctx context.Context, w io.Writer, cluster *client.Client, ch clien
 	if err != nil {
 		return p, plain(err)
 	}
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(tw, "NAME\tZONE\tWEIGHT\tPARTITIONS\tTHEN\tGAINS\tLOSES")
-	for _, n := range p.Nodes {
-		fmt.Fprintf(tw, "%s\t%s\t%d\t%d\t%d\t%d\t%d\n", n.Name, dash(n.Zone), n.Weight, n.Before, n.After, n.Gains, n.Loses)
-	}
-	if err := tw.Flush(); err != nil {
+	if err := showShares(w, p.Nodes); err != nil {
 		return p, err
 	}
-	fmt.Fprintf(w, "\nepoch %d: %d of %d replicas of partitions are copied, about %s, about %s\n", p.Epoch, p.Moved, p.Slots, size(p.Bytes),
-		time.Duration(p.Seconds*float64(time.Second)).Round(time.Second))
+	estimate := fmt.Sprintf(", about %s, about %s", size(p.Bytes), time.Duration(p.Seconds*float64(time.Second)).Round(time.Second))
+	if p.SizeUnknown {
+		estimate = "; for size and time, ask a node that holds copies"
+	}
+	fmt.Fprintf(w, "\nepoch %d: %d of %d replicas of partitions are copied%s\n", p.Epoch, p.Moved, p.Slots, estimate)
 	if p.SharedZone > 0 {
 		fmt.Fprintf(w, "%d partitions will have two replicas in one zone\n", p.SharedZone)
 	}
@@ -177,6 +178,25 @@ func showPlan(ctx context.Context, w io.Writer, cluster *client.Client, ch clien
 		fmt.Fprintln(w, "Go on only if all removed members are stopped for good.")
 	}
 	return p, nil
+}
+
+// showShares prints the table of a plan. A cluster with regions gets a column for them, and its rows are sorted by it.
+func showShares(w io.Writer, shares []client.PlanShare) error {
+	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	if len(shares) > 0 && shares[0].Region != "" {
+		slices.SortFunc(shares, func(a, b client.PlanShare) int {
+			return cmp.Or(cmp.Compare(a.Region, b.Region), cmp.Compare(a.Name, b.Name))
+		})
+		fmt.Fprint(tw, "REGION\t")
+	}
+	fmt.Fprintln(tw, "NAME\tZONE\tWEIGHT\tPARTITIONS\tTHEN\tGAINS\tLOSES")
+	for _, n := range shares {
+		if n.Region != "" {
+			fmt.Fprintf(tw, "%s\t", n.Region)
+		}
+		fmt.Fprintf(tw, "%s\t%s\t%d\t%d\t%d\t%d\t%d\n", n.Name, dash(n.Zone), n.Weight, n.Before, n.After, n.Gains, n.Loses)
+	}
+	return tw.Flush()
 }
 
 // showLoss prints what a forced removal loses, all of it.

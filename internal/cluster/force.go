@@ -192,7 +192,7 @@ func (c *Cluster) gatherPromises(ctx context.Context, next ring.Layout) error {
 		return nil
 	}
 	if failed == nil {
-		return epochs.Refuse("%d of %d members are left and vote, which is a majority: remove the others one after another, without force", voters.Load(), len(now.Members))
+		return epochs.Refuse("%d of %d members are left and vote, which is a majority: remove the others without force", voters.Load(), len(now.Members))
 	}
 	return epochs.Refuse("all who are left have to agree: %s. Ask again in 20 s, and name those that are lost for good, too", strings.ReplaceAll(failed.Error(), "\n", "; "))
 }

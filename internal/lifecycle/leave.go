@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -36,7 +37,7 @@ func (m *Manager) Leave(ctx context.Context, timeout time.Duration) error {
 		case e == nil:
 			text = "becoming a member first"
 		case isMember(e.Newest(), m.deps.Self):
-			if err := mustStay(e.Newest().Layout()); err != nil {
+			if err := mustStay(e.Newest().Layout(), m.deps.Self); err != nil {
 				return fmt.Errorf("--leave-on-stop: this node stays a member: %w", err)
 			}
 			if logged == "" {
@@ -45,7 +46,7 @@ func (m *Manager) Leave(ctx context.Context, timeout time.Duration) error {
 			}
 			attempt, cancel := context.WithTimeout(ctx, decideLimit)
 			_, err := m.deps.Cluster.Change(attempt, "leave "+m.deps.Self.String(), func(newest ring.Layout, _ []ring.Layout) (ring.Layout, error) {
-				if err := mustStay(newest); err != nil { // others may have left while this one waited for its turn
+				if err := mustStay(newest, m.deps.Self); err != nil { // others may have left while this one waited for its turn
 					return ring.Layout{}, err
 				}
 				return newest.Next(ring.Change{Leave: []ring.NodeID{m.deps.Self}})
@@ -78,14 +79,22 @@ func conflicts(err error) bool {
 }
 
 // mustStay returns an error if a leave would cost keys a replica, in any bucket. Only an operator may decide that.
-func mustStay(l ring.Layout) error {
-	members := len(l.Members)
+func mustStay(l ring.Layout, id ring.NodeID) error {
+	self, _ := l.Member(id)
+	region, where := self.RegionName(), "the cluster"
+	if !slices.Contains(l.HoldingRegions(), region) {
+		return nil
+	}
+	if l.HasRegions() {
+		where = "region " + region
+	}
+	members := len(l.MembersIn(region))
 	if members <= l.N {
-		return fmt.Errorf("the cluster has %d members, and N=%d replicas of each key need as many; stop it for a while, or let it go with dunlin leave", members, l.N)
+		return fmt.Errorf("%s has %d members, and N=%d replicas of each key need as many; stop it for a while, or let it go with dunlin leave", where, members, l.N)
 	}
 	for _, b := range l.Buckets {
 		if members <= b.N {
-			return fmt.Errorf("the cluster has %d members, and the n=%d replicas of bucket %s need as many; stop it for a while, or let it go with dunlin leave", members, b.N, b.Bucket)
+			return fmt.Errorf("%s has %d members, and the n=%d replicas of bucket %s need as many; stop it for a while, or let it go with dunlin leave", where, members, b.N, b.Bucket)
 		}
 	}
 	return nil

@@ -19,7 +19,7 @@ func TestMustStay(t *testing.T) {
 	four.Buckets = []ring.BucketN{{Bucket: "wide", N: 3}}
 	three.Buckets, three.Members = four.Buckets, l.Members[:3]
 	for want, l := range map[string]ring.Layout{"": four, "the n=3 replicas of bucket wide": three} {
-		if err := mustStay(l); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := mustStay(l, l.Members[0].ID); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%d members: %v", len(l.Members), err)
 		}
 	}

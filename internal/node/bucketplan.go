@@ -20,7 +20,7 @@ func (m membership) planOfBucket(ctx context.Context, now, then *ring.Ring, buck
 	most := 0
 	first, end := then.PartitionsOf(bucket)
 	for _, member := range then.Members() {
-		s := client.PlanShare{ID: member.ID.String(), Name: member.Name, Zone: member.Zone, Weight: member.Weight}
+		s := client.PlanShare{ID: member.ID.String(), Name: member.Name, Region: regionInPlan(member, now, then), Zone: member.Zone, Weight: member.Weight}
 		for p := first; p < end; p++ {
 			// A ring that does not know yet that the bucket has partitions of its own gives the owners of all others.
 			before, after := now.IsPrimary(p, member.ID), then.IsPrimary(p, member.ID)
@@ -35,6 +35,7 @@ func (m membership) planOfBucket(ctx context.Context, now, then *ring.Ring, buck
 		plan.Nodes = append(plan.Nodes, s)
 	}
 	plan.SharedZone = sharedZones(then, first, end)
+	plan.SizeUnknown = plan.Moved > 0 && now.Owns(m.n.self()) == 0
 	each, err := m.n.bytesOfBucket(ctx, now, bucket)
 	plan.Bytes = int64(each * float64(plan.Moved))
 	plan.Seconds = time.Duration(each * float64(most) / transferRate * float64(time.Second)).Seconds()

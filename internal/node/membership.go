@@ -38,7 +38,7 @@ func changeError(err error) error {
 
 func request(c admin.MemberChange) epochs.Request {
 	return epochs.Request{
-		Action: epochs.Action(c.Action), Node: c.Node, Weight: c.Weight, Zone: c.Zone,
+		Action: epochs.Action(c.Action), Node: c.Node, Region: c.Region, Weight: c.Weight, Zone: c.Zone,
 		Bucket: c.Bucket, N: c.N, Strong: c.Strong, Force: c.Force, AtRisk: c.AtRisk,
 	}
 }
@@ -69,25 +69,25 @@ func (m membership) Plan(ctx context.Context, c admin.MemberChange) (client.Plan
 	for _, id := range membersOf(now, then) {
 		s := client.PlanShare{ID: id.String(), Before: now.Owns(id), After: then.Owns(id), Gains: len(ring.Gained(now, then, id)), Loses: len(ring.Gained(then, now, id))}
 		for _, r := range []*ring.Ring{now, then} {
-			if member, ok := r.Layout().Member(id); ok {
-				s.Name, s.Zone, s.Weight = member.Name, member.Zone, member.Weight
+			if member, ok := r.Member(id); ok {
+				s.Name, s.Region, s.Zone, s.Weight = member.Name, regionInPlan(member, now, then), member.Zone, member.Weight
 			}
 		}
 		most = max(most, s.Gains)
 		p.Nodes = append(p.Nodes, s)
 	}
 	each := m.n.bytesOfPartition(now)
+	p.SizeUnknown = p.Moved > 0 && now.Owns(m.n.self()) == 0
 	p.Bytes = each * int64(p.Moved)
 	p.Seconds = time.Duration(float64(each) * float64(most) / transferRate * float64(time.Second)).Seconds()
 	p.SharedZone = sharedZones(then, 0, then.Partitions())
 	// What is read now is what there is to lose.
 	if held := m.n.cluster.Ring(); held != nil {
 		for q := range held.Partitions() {
-			removed, answer := m.answering(held, then, q)
-			if removed && answer < held.NOf(q)/2+1 {
+			if atRisk(held, then, q, m.n.cluster.Alive) {
 				p.AtRisk = append(p.AtRisk, q)
 			}
-			if removed && answer == 0 {
+			if removed, answer := answering(held.Primaries(q), then, m.n.cluster.Alive); removed && answer == 0 {
 				p.Lost = append(p.Lost, q)
 			}
 		}
@@ -95,13 +95,32 @@ func (m membership) Plan(ctx context.Context, c admin.MemberChange) (client.Plan
 	return p, nil
 }
 
+// regionInPlan returns a member's region, or "" if neither ring has regions.
+func regionInPlan(m ring.Member, now, then *ring.Ring) string {
+	if !now.Layout().HasRegions() && !then.Layout().HasRegions() {
+		return ""
+	}
+	return m.RegionName()
+}
+
+// atRisk reports whether a removal may lose writes that a quorum of partition q has acknowledged: a quorum of all its
+// owners, or a local one.
+func atRisk(held, then *ring.Ring, q int, alive func(ring.NodeID) bool) bool {
+	lacksQuorum := func(owners []ring.NodeID) bool {
+		removed, answer := answering(owners, then, alive)
+		return removed && answer < len(owners)/2+1
+	}
+	return lacksQuorum(held.Primaries(q)) ||
+		slices.ContainsFunc(held.Regions(), func(region string) bool { return lacksQuorum(held.PrimariesIn(q, region)) })
+}
+
 // answering counts the owners of a partition who answer and stay; removed: somebody gives it up without being asked for it.
 // What only the others acknowledged is lost.
-func (m membership) answering(held, then *ring.Ring, q int) (removed bool, answer int) {
-	for _, id := range held.Primaries(q) {
+func answering(owners []ring.NodeID, then *ring.Ring, alive func(ring.NodeID) bool) (removed bool, answer int) {
+	for _, id := range owners {
 		gone := then.Layout().IsRemoved(id)
 		removed = removed || gone
-		if m.n.cluster.Alive(id) && !gone {
+		if alive(id) && !gone {
 			answer++
 		}
 	}
@@ -117,10 +136,13 @@ func slots(r *ring.Ring) (n int) {
 }
 
 // sharedZones counts the partitions from first to before end that have two replicas in one zone, of members that name one.
+// Zones of the same name in two regions are two zones.
 func sharedZones(r *ring.Ring, first, end int) (shared int) {
 	zone := map[ring.NodeID]string{}
 	for _, m := range r.Members() {
-		zone[m.ID] = m.Zone
+		if m.Zone != "" {
+			zone[m.ID] = m.RegionName() + "/" + m.Zone
+		}
 	}
 	for p := first; p < end; p++ {
 		seen := map[string]bool{}
@@ -147,10 +169,14 @@ func membersOf(rings ...*ring.Ring) (out []ring.NodeID) {
 	return out
 }
 
-// bytesOfPartition estimates the size of a partition by this node's own.
+// bytesOfPartition estimates the size of a partition by this node's own, and returns 0 if it has none.
 func (n *Node) bytesOfPartition(r *ring.Ring) int64 {
+	owns := r.Owns(n.self())
+	if owns == 0 {
+		return 0
+	}
 	lsm, vlog := n.store.DataBytes()
-	return int64(lsm+vlog) / int64(max(r.Owns(n.self()), 1))
+	return int64(lsm+vlog) / int64(owns)
 }
 
 // Transfers implements admin.Membership.
