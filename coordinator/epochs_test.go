@@ -18,7 +18,7 @@ func (w *world) ringOf(epoch uint64, members ...int) *ring.Ring {
 	l := w.ring.Layout()
 	l.Epoch, l.Members = epoch, nil
 	for _, i := range members {
-		l.Members = append(l.Members, ring.Member{ID: w.nodes[i].id, Name: w.ring.Members()[i].Name, Weight: 1})
+		l.Members = append(l.Members, w.ring.Members()[i])
 	}
 	r, err := ring.New(l, 3)
 	if err != nil {

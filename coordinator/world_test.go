@@ -79,15 +79,19 @@ type testNode struct {
 	full        error // error of every write
 	hintsLost   error // of every read of hints
 	commit      time.Duration
+	listed      int // entries that listings have fetched
 }
 
-func newWorld(t testing.TB, n int) *world {
+func newWorld(t testing.TB, n int) *world { return newWorldOf(t, 16, make([]string, n)) }
+
+// newWorldOf makes a world with one node for each entry of regions.
+func newWorldOf(t testing.TB, partitions int, regions []string) *world {
 	w := &world{t: t, down: map[ring.NodeID]bool{}}
 	w.open, w.hangUp = context.WithCancel(context.Background())
-	l := ring.Layout{Epoch: 1, Cluster: "test", ClusterID: [16]byte{7}, Partitions: 16, N: 3}
-	for i := range n {
+	l := ring.Layout{Epoch: 1, Cluster: "test", ClusterID: [16]byte{7}, Partitions: partitions, N: 3}
+	for i, region := range regions {
 		id := ring.NodeID{byte(i + 1)}
-		l.Members = append(l.Members, ring.Member{ID: id, Name: fmt.Sprintf("n%d", i), Weight: 1})
+		l.Members = append(l.Members, ring.Member{ID: id, Name: fmt.Sprintf("n%d", i), Region: region, Weight: 1})
 		w.nodes = append(w.nodes, &testNode{w: w, index: i, id: id, incarnation: uint64(i + 1),
 			records: map[replica.Key]vclock.Record{}, corrupt: map[replica.Key]bool{}, incomplete: map[replica.Key]bool{},
 			rounds: map[int]uint64{}, hints: map[ring.NodeID]map[replica.Key]vclock.Object{}})
@@ -339,6 +343,7 @@ func (n *testNode) List(_ context.Context, q ListQuery) (out []ListEntry, more b
 	if len(out) > q.Limit {
 		out, more = out[:q.Limit], true
 	}
+	n.listed += len(out)
 	return out, more, nil
 }
 
