@@ -25,12 +25,7 @@ func (m *Manager) roundsOf(ctx context.Context, e *ring.Epochs, ps []int) (map[i
 	rounds := make(map[int]uint64, len(ps))
 	sources := make(map[int][]ring.NodeID, len(ps))
 	for _, p := range ps {
-		for _, id := range e.Base().Walk(p) {
-			if id != m.deps.Self && !e.Removed(id) {
-				sources[p] = append(sources[p], id)
-			}
-		}
-		if len(sources[p]) == 0 {
+		if sources[p] = roundSources(e, m.deps.Self, p); len(sources[p]) == 0 {
 			rounds[p] = 0
 			delete(sources, p)
 		}
@@ -50,6 +45,14 @@ func (m *Manager) roundsOf(ctx context.Context, e *ring.Epochs, ps []int) (map[i
 	})
 	maps.Copy(rounds, gathered)
 	return rounds, err
+}
+
+// roundSources returns the members that a node asks for the reap round of partition p, in order. The old owners in its own region come
+// first, because local writes of the new epoch wait for the answer.
+func roundSources(e *ring.Epochs, self ring.NodeID, p int) []ring.NodeID {
+	near := e.Base().PrimariesIn(p, e.RegionOf(self))
+	others := slices.DeleteFunc(slices.Clone(e.Base().Walk(p)), func(id ring.NodeID) bool { return slices.Contains(near, id) })
+	return slices.DeleteFunc(slices.Concat(near, others), func(id ring.NodeID) bool { return id == self || e.Removed(id) })
 }
 
 // roundsOfLeaver returns the reap rounds that a leaving node may enter with the data that it holds.

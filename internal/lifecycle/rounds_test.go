@@ -64,3 +64,25 @@ func TestRoundsAreGatheredFromWhoAnswers(t *testing.T) {
 		})
 	}
 }
+
+// A node asks the owners in its own region first. Otherwise its region's writes would wait for another region while members change.
+func TestRoundsAreAskedInTheOwnRegionFirst(t *testing.T) {
+	l := ring.Layout{ClusterID: [16]byte{1}, Cluster: "test", Epoch: 1, Partitions: 16, N: 2}
+	for i, region := range []string{"nyc", "nyc", "nyc", "london", "london", "tokyo", "tokyo"} {
+		l.Members = append(l.Members, ring.Member{ID: ring.NodeID{byte(i + 1)}, Name: string(rune('a' + i)), Region: region, Weight: 1})
+	}
+	r, err := ring.New(l, l.N)
+	if err != nil {
+		t.Fatal(err)
+	}
+	e, err := ring.NewEpochs([]*ring.Ring{r}, 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for p := range l.Partitions {
+		got := roundSources(e, l.Members[0].ID, p)
+		if len(got) != len(l.Members)-1 || e.RegionOf(got[0]) != "nyc" || !r.IsPrimary(p, got[0]) {
+			t.Errorf("partition %d: %v", p, got)
+		}
+	}
+}
