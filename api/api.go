@@ -76,7 +76,7 @@ type Options struct {
 	Exposed  string // a warning, if this node asks for no credentials and nobody has decided so
 	Audit    string // AuditChanges, AuditWrites or AuditAll; AuditChanges
 
-	TrustedOrigins []string // whose pages may change data, such as https://admin.example.com; none
+	TrustedOrigins []string // whose pages may read and change data, such as https://admin.example.com; none
 	LoopbackHosts  bool     // answer only requests to a loopback name or address
 
 	BodyTimeout time.Duration // for a client to send a body, or one line of a batch; 30 s
@@ -184,7 +184,7 @@ func New(d Deps, opt Options) (*Handler, error) {
 	if a.metrics, err = newMetrics(d.Registry, a.admission); err != nil {
 		return nil, err
 	}
-	return &Handler{a.outermost(a.router()), a}, nil
+	return &Handler{a.withCORS(a.outermost(a.router())), a}, nil
 }
 
 func (a *api) newAdmin() *admin.API {

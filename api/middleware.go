@@ -135,6 +135,7 @@ func (a *api) serve(path string, methods map[string]*route) http.Handler {
 		}()
 		var p *web.Problem
 		switch {
+		case r.Method == http.MethodOptions && preflight(rec, r):
 		case methods == nil && console.Redirect(rec, r):
 		case methods == nil:
 			p = web.NewProblem(http.StatusNotFound, "not-found", "no such path; a key is at /kv/{bucket}/{key}")

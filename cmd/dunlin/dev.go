@@ -10,6 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/dev"
 	"github.com/dunlindb/dunlin/internal/fleet"
 )
@@ -22,6 +23,8 @@ type devCmd struct {
 	PortBase int           `default:"8000" placeholder:"PORT" help:"Node i answers HTTP on this port + i, other nodes on + 100 + i, gossip on + 200 + i."`
 	LogLevel string        `enum:"debug,info,warn,error" default:"info" placeholder:"debug|info|warn|error" help:"Least level in the nodes' logs."`
 	Wait     time.Duration `default:"60s" placeholder:"DURATION" help:"How long the nodes may take to be ready."`
+
+	TrustedOrigins []config.Origin `placeholder:"ORIGIN" help:"Sites whose pages may read and change data through a browser, such as http://localhost:3000."`
 }
 
 // Help is shown below the flags of dev.
@@ -36,6 +39,8 @@ func (c *devCmd) Run(ctx context.Context, s *streams) error {
 	defer cancel()
 	return dev.Run(ctx, dev.Options{
 		Nodes: c.Nodes, Dir: c.Dir, Fresh: c.Fresh, Lab: c.Lab, PortBase: c.PortBase, LogLevel: c.LogLevel, Wait: c.Wait,
+		TrustedOrigins: c.TrustedOrigins,
+
 		Commands: s.in,
 		Event:    func(text string) { fmt.Fprintln(s.out, oneLine(text)) },
 		Ready:    func(nodes []fleet.Node) { c.welcome(s.out, nodes) },

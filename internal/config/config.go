@@ -60,7 +60,7 @@ type Config struct {
 	Access      string `name:"access" env:"DUNLIN_ACCESS" kind:"word" placeholder:"open|required" group:"Access" help:"open = whoever reaches this node may do everything; required = clients need a token or a certificate, and this node needs a secret. Default: what the data directory was used with last. Else a new member does as all others do, and any other node is open."`
 	Audit       string `name:"audit" env:"DUNLIN_AUDIT" kind:"word" default:"changes" placeholder:"changes|writes|all" group:"Access" help:"Which requests are logged with their user: changes of users, members and buckets; writes of keys as well; or all. Refusals always are."`
 
-	TrustedOrigins []Origin `name:"trusted-origins" env:"DUNLIN_TRUSTED_ORIGINS" kind:"optional" placeholder:"ORIGIN" group:"Browsers" help:"Sites whose pages may change data here through a browser, such as https://admin.example.com. Pages of all other sites are refused."`
+	TrustedOrigins []Origin `name:"trusted-origins" env:"DUNLIN_TRUSTED_ORIGINS" kind:"optional" placeholder:"ORIGIN" group:"Browsers" help:"Sites whose pages may read and change data here through a browser (CORS), such as https://app.example.com. Pages of all other sites are refused."`
 	LoopbackHosts  bool     `name:"loopback-hosts" env:"DUNLIN_LOOPBACK_HOSTS" group:"Browsers" help:"Answer only requests to localhost or a loopback address, so that no web page reaches this node by a name of its own. For nodes on the machine of a browser."`
 
 	Pprof string `name:"pprof" env:"DUNLIN_PPROF" kind:"optional" placeholder:"HOST:PORT" group:"Logging" help:"Where this process's profiles are served (/debug/pprof/, for go tool pprof). Only for those who may see everything: use a loopback address. Not served when not given."`

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/net/idna"
 )
 
 // Quorum is a number of replicas: a decimal number, or one of the words below,
@@ -252,11 +254,17 @@ type Origin string
 
 // UnmarshalText accepts the address of a site, in any case and with a slash at its end.
 func (o *Origin) UnmarshalText(text []byte) error {
+	if strings.Contains(string(text), "*") {
+		return fmt.Errorf("%q has a wildcard; list each origin, such as https://app.example.com,http://localhost:3000", text)
+	}
 	u, err := url.Parse(strings.ToLower(strings.TrimSpace(string(text))))
 	if err != nil || u.Scheme == "" || u.Host == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" || u.User != nil {
 		return fmt.Errorf("%q is no origin; use scheme://host or scheme://host:port, such as https://admin.example.com", text)
 	}
-	host := u.Host
+	host := strings.TrimSuffix(u.Host, ":")
+	if ascii, err := idna.Lookup.ToASCII(u.Hostname()); err == nil { // browsers send a name with other letters as xn--…
+		host = strings.Replace(host, u.Hostname(), ascii, 1)
+	}
 	if ports := map[string]string{"http": ":80", "https": ":443"}; ports[u.Scheme] != "" {
 		host = strings.TrimSuffix(host, ports[u.Scheme])
 	}

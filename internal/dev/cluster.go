@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/dev/lab"
 	"github.com/dunlindb/dunlin/internal/fleet"
 )
@@ -29,6 +30,8 @@ type Options struct {
 	Lab      bool          // serve the laboratory on PortBase itself
 	LogLevel string        // of the nodes
 	Wait     time.Duration // how long a node may take to become ready
+
+	TrustedOrigins []config.Origin // of the nodes
 
 	Commands io.Reader          // each line names a node to start again
 	Event    func(text string)  // receives a sentence about each event

@@ -68,6 +68,9 @@ func (n *node) start(f *flock) error {
 		seeds = append(seeds, s.Name+"@"+s.Gossip)
 	}
 	n.Program, n.Args = exe, n.Serve("127.0.0.1", seeds, "--loopback-hosts", "--log-level", f.opt.LogLevel)
+	for _, origin := range f.opt.TrustedOrigins {
+		n.Args = append(n.Args, "--trusted-origins", string(origin))
+	}
 	n.Env = fleet.WithoutSettings(os.Environ()) // only the flags count
 	if f.lab == nil {
 		err = n.Start()

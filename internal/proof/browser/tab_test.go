@@ -25,15 +25,19 @@ type tab struct {
 	base string
 }
 
-// newTab starts a browser that resolves no name. Chromium logs each answer from 400 on; refusals lists the statuses that the test
-// provokes on purpose.
-func newTab(t *testing.T, base string, refusals ...int) *tab {
-	t.Helper()
+// newBrowser prepares a browser that resolves no name.
+func newBrowser(t *testing.T) context.Context {
 	ctx, stop := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.NoSandbox, chromedp.ExecPath("chromium"), chromedp.WindowSize(1280, 800), chromedp.Flag("hide-scrollbars", true),
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND , EXCLUDE 127.0.0.1"), chromedp.Flag("disable-component-update", true))...)
 	t.Cleanup(stop)
-	ctx, stop = chromedp.NewContext(ctx)
+	return ctx
+}
+
+// newTab starts a browser. Chromium logs each answer from 400 on; refusals lists the statuses that the test provokes on purpose.
+func newTab(t *testing.T, base string, refusals ...int) *tab {
+	t.Helper()
+	ctx, stop := chromedp.NewContext(newBrowser(t))
 	var mu sync.Mutex
 	var complaints []string
 	t.Cleanup(func() {
