@@ -47,6 +47,7 @@ var admitted = map[string]string{
 	"GET /cluster/members":                everyUser,
 	"GET /cluster/history":                readersOf,
 	"GET /console/{file}":                 everybodys,
+	"GET /openapi.json":                   everybodys,
 	"GET /cluster/overview":               readersOf,
 	"GET /cluster/ring":                   readersOf,
 	"GET /cluster/ring/{bucket}/{key}":    readers,

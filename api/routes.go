@@ -8,6 +8,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/api/console"
+	"github.com/dunlindb/dunlin/api/openapi"
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 )
@@ -135,10 +136,16 @@ var routes = []route{
 
 	{method: "GET", path: "/console/{file}", right: right{to: toNothing}, free: true, anyQuery: true,
 		summary: "serve a file of the console", handler: serveConsole},
+	{method: "GET", path: "/openapi.json", right: right{to: toNothing}, free: true, anyQuery: true,
+		summary: "describe the interface", handler: serveOpenAPI},
 }
 
 func serveConsole(_ *api, w http.ResponseWriter, r *http.Request, _ web.Query) *web.Problem {
 	return console.Serve(w, r, r.PathValue("file"))
+}
+
+func serveOpenAPI(_ *api, w http.ResponseWriter, r *http.Request, _ web.Query) *web.Problem {
+	return openapi.Serve(w, r)
 }
 
 // router returns the handler of all routes.

@@ -30,6 +30,7 @@ var floors = map[string]int{
 	"internal/version":          0,
 	"internal/vitals":           0,
 	"internal/proof/browser":    0, // in a module of its own
+	"internal/proof/openapi":    0, // in a module of its own
 	"internal/fleet":            0, // runs processes
 	"internal/index":            0, // knows badger, and nothing of ours
 	"ring":                      1,
@@ -105,7 +106,7 @@ var owners = map[string][]string{
 	"github.com/HdrHistogram":             {"internal/proof/loadgen"},
 	"github.com/wcharczuk/go-chart":       {"internal/proof/loadgen", "internal/proof/bench"},
 	"github.com/minio":                    {"internal/backup"},
-	"go.yaml.in/yaml":                     {"internal/config"},
+	"go.yaml.in/yaml":                     {"api/openapi", "internal/config"},
 	"github.com/prometheus/client_golang": {"api", "api/admin", "api/apitest", "coordinator", "hinted", "antientropy", "internal/reaper", "internal/strong", "internal/watch", "internal/storage", "internal/node"},
 }
 
