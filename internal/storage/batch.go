@@ -194,7 +194,7 @@ func (b *batch) entry(o *op) *entry {
 		rec: l.record, digest: l.header.Digest, incomplete: l.header.Incomplete, corrupt: errors.Is(err, ErrCorrupt),
 	}, hash)
 	if l.found {
-		e.was = headerTally(l.header)
+		e.was = headerTally(o.key, l.header)
 	}
 	if e.corrupt {
 		e.was = corruptTally

@@ -493,7 +493,7 @@ func (s *Store) clearSums(ctx context.Context, p int) error {
 	defer func() { <-s.forest.counting }()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.leaves, t.root, t.built, t.cleaned = nil, sum{}, true, t.soiled
+	t.leaves, t.root, t.contents, t.built, t.cleaned = nil, sum{}, Contents{}, true, t.soiled
 	return nil
 }
 

@@ -445,24 +445,20 @@ func (s *Store) splitSums(ctx context.Context, before index.Txn, old, next *grou
 		for g := len(old.names) + 1; g <= len(next.names); g++ {
 			p := g*next.q + slice
 			to := s.forest.tree(p)
-			var leaves *[replica.Leaves]sum
+			var moved counted
 			var err error
 			if !failed {
-				leaves, err = s.countPartition(ctx, before, next, p, false)
+				moved, err = s.countPartition(ctx, before, next, p, false)
 			}
 			if failed = failed || err != nil; failed {
 				s.forest.markDirty(slice)
 				s.forest.markDirty(p)
-			} else if leaves != nil {
-				for leaf, sum := range leaves {
-					to.add(leaf, sum)
-					from.add(leaf, sumZero.sub(sum))
-				}
+			} else if moved.leaves != nil {
+				to.move(moved, counted{})
+				from.move(counted{}, moved)
 			}
 			to.setSplitting(false)
 		}
 		from.setSplitting(false)
 	}
 }
-
-var sumZero sum

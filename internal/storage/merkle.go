@@ -44,10 +44,11 @@ func leafOf(object []byte) int { return int(xxhash.Sum64(object[3:]) >> 56) }
 // tree is the Merkle tree of a partition, of two levels: leaves and their sum. A record counts with its digest; one
 // that is corrupt or incomplete counts otherwise, so that the tree differs from the peers' until it is healed.
 type tree struct {
-	mu     sync.Mutex
-	leaves *[replica.Leaves]sum // nil: all zero
-	root   sum
-	built  bool // the leaves hold what was there before the store opened
+	mu       sync.Mutex
+	leaves   *[replica.Leaves]sum // nil: all zero
+	root     sum
+	contents Contents
+	built    bool // the leaves hold what was there before the store opened
 	// splitting: what the records of a bucket count for is being moved from it, or to it.
 	splitting bool
 	// soiled counts the changes of which nobody knows what the record had counted for, cleaned how many of these a
@@ -58,13 +59,31 @@ type tree struct {
 // ready: the sums can be relied on. The caller holds mu.
 func (t *tree) ready() bool { return t.built && t.soiled == t.cleaned && !t.splitting }
 
-func (t *tree) add(leaf int, delta sum) {
-	if delta == (sum{}) {
-		return
-	}
+// replace counts a record anew that has changed.
+func (t *tree) replace(leaf int, was, is tally) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.addLocked(leaf, delta)
+	t.addLocked(leaf, is.sum.sub(was.sum))
+	t.contents = t.contents.add(is.contents).sub(was.contents)
+}
+
+// shift adds what one count has, and takes off what another has. It returns the number of leaves that have changed. The caller holds mu.
+func (t *tree) shift(plus, minus counted) (changed int) {
+	for i := range replica.Leaves {
+		if delta := plus.leaf(i).sub(minus.leaf(i)); delta != (sum{}) {
+			t.addLocked(i, delta)
+			changed++
+		}
+	}
+	t.contents = t.contents.add(plus.contents).sub(minus.contents)
+	return changed
+}
+
+// move is shift for a caller that does not hold mu.
+func (t *tree) move(plus, minus counted) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.shift(plus, minus)
 }
 
 func (t *tree) addLocked(leaf int, delta sum) {
@@ -120,8 +139,8 @@ func (f *forest) update(p int, e *entry, is tally) {
 	if e.was.corrupt || is.corrupt {
 		f.markDirty(p)
 	}
-	if delta := is.sum.sub(e.was.sum); delta != (sum{}) {
-		t.add(leafOf(e.key), delta)
+	if is.sum != e.was.sum || is.contents != e.was.contents {
+		t.replace(leafOf(e.key), e.was, is)
 	}
 }
 

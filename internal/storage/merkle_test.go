@@ -34,6 +34,7 @@ func checkSums(tb testing.TB, s *Store) {
 	s.snapshots.refresh() // damage was done behind the store's back
 	txn := s.index.Snapshot()
 	defer txn.Discard()
+	defer checkContents(tb, s, txn)
 	for p := range s.opt.Partitions {
 		waitFor(tb, "sums", func() bool { _, ready := s.Root(p); return ready })
 		got, _ := s.LeafSums(p)
@@ -49,7 +50,7 @@ func checkSums(tb testing.TB, s *Store) {
 			if errors.Is(err, ErrCorrupt) {
 				d = headlessTally(key).sum
 			} else if st.Incomplete {
-				d = headerTally(record.Header{Incomplete: true, Digest: st.Digest}).sum
+				d = headerTally(key, record.Header{Incomplete: true, Digest: st.Digest}).sum
 			}
 			want[leafOf(key)] = want[leafOf(key)].add(d)
 			root = root.add(d)

@@ -16,6 +16,19 @@ import (
 // recountPause is how long the store waits before it counts a partition again that it could not count.
 const recountPause = 10 * time.Second
 
+// counted is what the records of a partition add up to. The zero value is a partition without records.
+type counted struct {
+	leaves   *[replica.Leaves]sum // nil: all zero
+	contents Contents
+}
+
+func (c counted) leaf(i int) sum {
+	if c.leaves == nil {
+		return sum{}
+	}
+	return c.leaves[i]
+}
+
 // census sums up records as a snapshot shows them, slice by slice in ascending order.
 type census struct {
 	s       *Store
@@ -35,9 +48,9 @@ func (s *Store) newCensus(txn index.Txn, g *groups, prefix []byte) *census {
 
 // count sums up what begins with a prefix, by partition: all of them, or only one. A partition that is missing has no
 // record that counts.
-func (c *census) count(ctx context.Context, prefix []byte, only int) (sums map[int]*[replica.Leaves]sum, err error) {
+func (c *census) count(ctx context.Context, prefix []byte, only int) (sums map[int]counted, err error) {
 	defer c.s.recoverRead(&err)
-	sums = make(map[int]*[replica.Leaves]sum)
+	sums = make(map[int]counted)
 	for c.it.Valid() && bytes.HasPrefix(c.it.Key(), prefix) {
 		if c.read++; c.read%64 == 0 {
 			if c.s.stopping() {
@@ -63,7 +76,7 @@ func (c *census) count(ctx context.Context, prefix []byte, only int) (sums map[i
 }
 
 // add counts the record that the iterator is at.
-func (c *census) add(sums map[int]*[replica.Leaves]sum, key []byte) error {
+func (c *census) add(sums map[int]counted, key []byte) error {
 	if c.fills {
 		c.name(key)
 	}
@@ -80,11 +93,13 @@ func (c *census) add(sums map[int]*[replica.Leaves]sum, key []byte) error {
 	}
 	if is.sum != (sum{}) {
 		p := c.g.partition(key)
-		if sums[p] == nil {
-			sums[p] = new([replica.Leaves]sum)
+		part := sums[p]
+		if part.leaves == nil {
+			part.leaves = new([replica.Leaves]sum)
 		}
 		leaf := leafOf(key)
-		sums[p][leaf] = sums[p][leaf].add(is.sum)
+		part.leaves[leaf], part.contents = part.leaves[leaf].add(is.sum), part.contents.add(is.contents)
+		sums[p] = part
 	}
 	return nil
 }
@@ -97,16 +112,16 @@ func (c *census) tally(key, value []byte) tally {
 	}
 	if c.fills {
 		if x, ok := extentOf(key, value); ok && !c.s.journal.count(x.Location, x.size) {
-			return unreadableTally(h) // its segment is lost
+			return unreadableTally(key, h) // its segment is lost
 		}
 		if !h.Incomplete && c.s.cache.Fill(key, cache.Record{Header: h, Payload: payload}) {
 			c.kept++
 		}
 	}
 	if c.deep && h.Journaled && c.damaged(key) {
-		return unreadableTally(h)
+		return unreadableTally(key, h)
 	}
-	return headerTally(h)
+	return headerTally(key, h)
 }
 
 // name has the bucket of a record listed. Damage of the journal may have taken the bucket's name and left the record.
@@ -142,9 +157,8 @@ func (c *census) damaged(key []byte) bool {
 	return true
 }
 
-// countPartition sums up one partition as a snapshot shows it, deep with a look at the values in the journal. nil: it has no record
-// that counts.
-func (s *Store) countPartition(ctx context.Context, txn index.Txn, g *groups, p int, deep bool) (*[replica.Leaves]sum, error) {
+// countPartition sums up one partition as a snapshot shows it, deep with a look at the values in the journal.
+func (s *Store) countPartition(ctx context.Context, txn index.Txn, g *groups, p int, deep bool) (counted, error) {
 	prefix := g.prefix(spaceObject, p)
 	c := s.newCensus(txn, g, prefix)
 	c.deep = deep
@@ -155,7 +169,7 @@ func (s *Store) countPartition(ctx context.Context, txn index.Txn, g *groups, p 
 
 // moment is what a tree said when a snapshot was taken.
 type moment struct {
-	leaves *[replica.Leaves]sum // nil: all zero
+	counted
 	built  bool
 	ready  bool
 	soiled uint64
@@ -164,7 +178,7 @@ type moment struct {
 func (t *tree) moment() moment {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	m := moment{built: t.built, ready: t.ready(), soiled: t.soiled}
+	m := moment{counted: counted{contents: t.contents}, built: t.built, ready: t.ready(), soiled: t.soiled}
 	if t.leaves != nil {
 		leaves := *t.leaves
 		m.leaves = &leaves
@@ -174,22 +188,10 @@ func (t *tree) moment() moment {
 
 // correct makes the tree what the disk said at the moment, and returns how many leaves differed. What was added since
 // stays.
-func (t *tree) correct(disk *[replica.Leaves]sum, m moment) (differences int) {
+func (t *tree) correct(disk counted, m moment) (differences int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for i := range replica.Leaves {
-		var delta sum
-		if disk != nil {
-			delta = disk[i]
-		}
-		if m.leaves != nil {
-			delta = delta.sub(m.leaves[i])
-		}
-		if delta != (sum{}) {
-			t.addLocked(i, delta)
-			differences++
-		}
-	}
+	differences = t.shift(disk, m.counted)
 	t.built, t.cleaned = true, m.soiled
 	return differences
 }
@@ -316,11 +318,11 @@ func (s *Store) still(ctx context.Context, p int) (txn index.Txn, m moment, err 
 // recount corrects a tree by a snapshot, and discards that. m is what the tree said at its moment.
 func (s *Store) recount(ctx context.Context, p int, txn index.Txn, m moment) (differences int, err error) {
 	defer txn.Discard()
-	leaves, err := s.countPartition(ctx, txn, s.groups(), p, true)
+	disk, err := s.countPartition(ctx, txn, s.groups(), p, true)
 	if err != nil {
 		return 0, err
 	}
-	if differences = s.forest.tree(p).correct(leaves, m); differences == 0 || !m.ready {
+	if differences = s.forest.tree(p).correct(disk, m); differences == 0 || !m.ready {
 		return 0, nil
 	}
 	s.metrics.recounted.Add(float64(differences))

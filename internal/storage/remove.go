@@ -135,7 +135,7 @@ func (r *removal) take(st replica.Statement) error {
 		return nil // nobody states that
 	default:
 		r.gone++
-		r.entries = append(r.entries, &entry{key: key, k: st.Key, was: headerTally(l.header), old: l})
+		r.entries = append(r.entries, &entry{key: key, k: st.Key, was: headerTally(key, l.header), old: l})
 	}
 	r.dirty = true
 	if err := r.txn.Delete(key); err != nil {
@@ -154,7 +154,7 @@ func (r *removal) prune(k replica.Key, key []byte) error {
 	if !ok {
 		return nil
 	}
-	e := &entry{key: key, k: k, rec: next, digest: next.Digest(k.Bucket, k.Key), was: headerTally(l.header), old: l}
+	e := &entry{key: key, k: k, rec: next, digest: next.Digest(k.Bucket, k.Key), was: headerTally(key, l.header), old: l}
 	enc := wire.NewEncoder()
 	defer enc.Free()
 	next.Encode(enc)

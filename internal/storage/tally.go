@@ -12,10 +12,11 @@ import (
 type tally struct {
 	found bool
 	// corrupt: nobody knows what was counted of it.
-	corrupt bool
-	sum     sum   // of a record: what it adds to its Merkle leaf
-	bytes   int64 // of a hint
-	since   int64 // of a hint: Unix milliseconds when it was first stored
+	corrupt  bool
+	sum      sum      // of a record: what it adds to its Merkle leaf
+	contents Contents // of a record
+	bytes    int64    // of a hint
+	since    int64    // of a hint: Unix milliseconds when it was first stored
 }
 
 // corruptTally is that of a record that cannot be read.
@@ -41,23 +42,24 @@ func recordTally(key, value []byte) tally {
 	if err != nil {
 		return corruptTally
 	}
-	return headerTally(h)
+	return headerTally(key, h)
 }
 
 // headerTally is what a readable record counts for.
-func headerTally(h record.Header) tally {
+func headerTally(key []byte, h record.Header) tally {
+	is := tally{found: true, sum: sumOf(h.Digest), contents: contentsOf(key, h)}
 	if h.Incomplete { // neither as a whole record, nor as none: it may hold an acknowledged write
-		once := sumOf(h.Digest)
-		return tally{found: true, sum: once.add(once).add(sum{lo: 1})}
+		is.sum = is.sum.add(is.sum).add(sum{lo: 1})
 	}
-	return tally{found: true, sum: sumOf(h.Digest)}
+	return is
 }
 
 // unreadableTally is what a record counts for whose value cannot be read: twice its digest. So its leaf equals neither that of a peer which has the
 // record nor that of one which lacks it, and exchanges look at the key.
-func unreadableTally(h record.Header) tally {
-	once := headerTally(h).sum
-	return tally{found: true, corrupt: true, sum: once.add(once)}
+func unreadableTally(key []byte, h record.Header) tally {
+	is := headerTally(key, h)
+	is.corrupt, is.sum = true, is.sum.add(is.sum)
+	return is
 }
 
 // tally is what the entry counts for once it is committed.
@@ -68,7 +70,7 @@ func (e *entry) tally() tally {
 	if e.hint {
 		return tally{found: true, bytes: hintBytes(e.key, e.header.Size), since: e.since}
 	}
-	return headerTally(record.Header{Incomplete: e.incomplete, Digest: e.digest})
+	return headerTally(e.key, record.Header{Incomplete: e.incomplete, Digest: e.digest, Life: e.header.Life, Size: e.header.Size})
 }
 
 // remember tells the records in memory what became of an entry.
