@@ -447,6 +447,9 @@ func (p *part) stillDiffers(mine, theirs *[replica.Leaves]replica.Sum) bool {
 // finish notes that this node holds whatever the peer held of a partition when the exchange came to it.
 func (x *exchange) finish(ctx context.Context, pt *part) {
 	x.noteDelivered(pt)
+	if !pt.missed {
+		x.s.compared.note(pt.id, x.peer, x.began)
+	}
 	if pt.missed || !pt.marked && !pt.want || x.s.numberedAs(x.e) != nil {
 		return
 	}

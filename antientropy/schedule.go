@@ -118,6 +118,7 @@ func (s *Syncer) scheduleLoop() {
 				known, peers = e, s.peersOf(e)
 				s.share(peers)
 				s.retire(e)
+				s.compared.follow(e.Reading(), s.deps.Self)
 				s.hastenFill(e)
 				marksDue = time.Time{}
 			}

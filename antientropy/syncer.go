@@ -24,6 +24,7 @@ type Syncer struct {
 	repairs   *repairs
 	agreed    agreements
 	delivered deliveries
+	compared  comparisons
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc

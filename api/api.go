@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -20,13 +21,14 @@ import (
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/staleness"
+	"github.com/dunlindb/dunlin/internal/survey"
 	"github.com/dunlindb/dunlin/internal/version"
 	"github.com/dunlindb/dunlin/internal/vitals"
 	"github.com/dunlindb/dunlin/internal/watch"
 	"github.com/dunlindb/dunlin/ring"
 )
 
-// Deps are what the interface is built on. All but Vitals, Log and Now are required.
+// Deps are what the interface is built on. All but Vitals, Survey, Log and Now are required.
 type Deps struct {
 	KV         *kv.Service
 	Watch      *watch.Service
@@ -40,6 +42,8 @@ type Deps struct {
 	Measured func() staleness.Report
 	// Vitals counts the requests for keys; nil: a recorder that nobody samples.
 	Vitals *vitals.Recorder
+	// Survey asks all members what they hold; nil: the overview leaves that out.
+	Survey func(context.Context) survey.Result
 	// Peers carries questions to other nodes.
 	Peers admin.Peers
 	Self  ring.NodeID
@@ -163,6 +167,9 @@ func New(d Deps, opt Options) (*Handler, error) {
 	if d.Now == nil {
 		d.Now = time.Now
 	}
+	if d.Survey == nil {
+		d.Survey = func(context.Context) survey.Result { return survey.Result{} }
+	}
 	if d.Vitals == nil {
 		d.Vitals = vitals.New()
 	}
@@ -191,7 +198,7 @@ func (a *api) newAdmin() *admin.API {
 	d := a.deps
 	return admin.New(admin.Deps{
 		Self: d.Self, Name: d.Name, Version: d.Build.String(),
-		Buckets: d.Buckets, Access: d.Access, Cluster: d.Cluster, Healing: d.Healing, Membership: d.Membership, Peers: d.Peers, Measured: d.Measured, Vitals: d.Vitals,
+		Buckets: d.Buckets, Access: d.Access, Cluster: d.Cluster, Healing: d.Healing, Membership: d.Membership, Peers: d.Peers, Measured: d.Measured, Vitals: d.Vitals, Survey: d.Survey,
 		Epochs: a.epochs, NameOf: a.nameOf, Judge: a.judge,
 		Credentials: func() (bool, string) { return a.required.Load(), a.exposed() },
 		R:           a.opt.R, W: a.opt.W, DefaultTimeout: a.opt.DefaultTimeout, Timeouts: a.timeouts, Log: d.Log, Now: d.Now,

@@ -50,6 +50,8 @@ type Overview struct {
 	Region  string         `json:"region,omitempty"` // of the node that asked; empty if no node names a region
 	Regions []Region       `json:"regions,omitempty"`
 	Clock   time.Time      `json:"clock,omitzero"` // of the node that asked, when it had all answers; zero: not known
+
+	Replication *Replication `json:"replication,omitempty"` // nil: the node is not ready, or runs an older program
 }
 
 // MemberReport is what is known of one node, and what the node says of itself.
@@ -65,6 +67,10 @@ type MemberReport struct {
 
 	// ClockOffset is by how many seconds its clock is at least ahead of the asking node's, or behind if negative; nil: not known.
 	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
+
+	Keys      *int64  `json:"keys,omitempty"`       // with a value, on this member; nil: not known
+	DataBytes *int64  `json:"data_bytes,omitempty"` // of its keys, values and versions; nil: not known
+	RoundTrip float64 `json:"rtt_ms,omitempty"`     // milliseconds, from the asking node; 0: that node itself, or not known
 }
 
 // Overview has one node ask all others how they are, for a second at most. A node of the first releases asks nobody, and

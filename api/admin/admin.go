@@ -14,6 +14,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/staleness"
+	"github.com/dunlindb/dunlin/internal/survey"
 	"github.com/dunlindb/dunlin/internal/vitals"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -83,6 +84,7 @@ type Deps struct {
 	Membership Membership
 	Peers      Peers
 	Vitals     *vitals.Recorder
+	Survey     func(context.Context) survey.Result
 	Measured   func() staleness.Report // what this node has measured of its reads and writes
 
 	// Epochs is Cluster.Epochs, but keeps returning the last ones after the node has left.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/survey"
 	"github.com/dunlindb/dunlin/internal/vitals"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -42,6 +43,8 @@ type memberReport struct {
 	report
 	// ClockOffset is by how many seconds the member's clock is at least ahead of this node's, or behind if negative.
 	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
+	*survey.Contents
+	RoundTrip float64 `json:"rtt_ms,omitempty"` // from this node
 }
 
 type overviewJSON struct {
@@ -52,6 +55,8 @@ type overviewJSON struct {
 	Region  string          `json:"region,omitempty"` // of the node that asked
 	Regions []client.Region `json:"regions,omitempty"`
 	Clock   time.Time       `json:"clock"` // when this node had all answers
+
+	Replication *survey.Replication `json:"replication,omitempty"` // absent if this node is not ready
 }
 
 func (a *API) serveReport(context.Context, ring.NodeID, []byte) ([]byte, error) {
@@ -71,15 +76,22 @@ func (a *API) askAll() overviewJSON {
 	epoch, described := a.describe(members)
 	doc := overviewJSON{Node: a.deps.Name, ID: a.deps.Self.String(), Epoch: epoch, Members: make([]memberReport, len(members))}
 	var asking sync.WaitGroup
+	var surveyed survey.Result
+	asking.Go(func() { surveyed = a.deps.Survey(ctx) })
 	for i, m := range members {
 		asking.Go(func() {
 			sent := a.deps.Now()
 			said := a.ask(ctx, m)
-			doc.Members[i] = memberReport{described[i], said, clockOffset(said.Clock, sent, a.deps.Now())}
+			doc.Members[i] = memberReport{Member: described[i], report: said, ClockOffset: clockOffset(said.Clock, sent, a.deps.Now())}
 		})
 	}
 	asking.Wait()
 	doc.Region, doc.Regions = a.regions(doc.Members)
+	doc.Replication = surveyed.Replication
+	for i, m := range members {
+		found := surveyed.Members[m.ID]
+		doc.Members[i].Contents, doc.Members[i].RoundTrip = found.Contents, float64(found.RoundTrip.Microseconds())/1000
+	}
 	doc.Clock = a.deps.Now().UTC()
 	return doc
 }

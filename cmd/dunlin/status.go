@@ -45,6 +45,8 @@ type clusterStatus struct {
 	// ClockOffset is that of this machine, as client.MemberReport has it for a member.
 	ClockOffset *float64 `json:"clock_offset_seconds,omitempty"`
 
+	Replication *client.Replication `json:"replication,omitempty"`
+
 	// With --watch.
 	Time      *time.Time        `json:"time,omitempty"`
 	Change    *client.Transfers `json:"change,omitempty"`    // as the node that answers knows
@@ -85,6 +87,7 @@ func (c *statusCmd) look(ctx context.Context, cluster *client.Client) (clusterSt
 	}
 	st.Members, st.ClockOffset = overview.Members, ownClockOffset(overview.Clock, sent, time.Now())
 	st.Region, st.Regions = overview.Region, overview.Regions
+	st.Replication = overview.Replication
 	for _, m := range st.Members {
 		if !m.Alive && m.IsMember() {
 			st.NotAlive = append(st.NotAlive, m.Name)
@@ -117,7 +120,7 @@ func (st clusterStatus) table(w io.Writer) error {
 	if st.Region != "" {
 		heading += "\tREGION"
 	}
-	fmt.Fprintln(tw, heading)
+	fmt.Fprintln(tw, heading+st.dataHeading())
 	for _, m := range st.Members {
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%d\t%s\t%s\t%d\t%d\t%s\t%s", m.Name, short(m.ID), dash(m.Zone), m.Weight,
 			dash(m.State), yesNo(m.Alive), m.Partitions, m.Epoch, dash(m.Addresses.HTTP), readiness(m))
@@ -127,7 +130,7 @@ func (st clusterStatus) table(w io.Writer) error {
 		if st.Region != "" {
 			fmt.Fprintf(tw, "\t%s", m.Region)
 		}
-		fmt.Fprintln(tw)
+		fmt.Fprintln(tw, st.dataCells(m))
 	}
 	if err := tw.Flush(); err != nil {
 		return err
@@ -140,7 +143,7 @@ func (st clusterStatus) table(w io.Writer) error {
 	if len(st.NotAlive) > 0 {
 		fmt.Fprintf(w, "not alive: %s\n", strings.Join(st.NotAlive, ", "))
 	}
-	for _, x := range slices.Concat(st.notReady(), st.wrongClocks(), st.laggingRegions()) {
+	for _, x := range slices.Concat(st.replication(), st.notReady(), st.wrongClocks(), st.laggingRegions()) {
 		fmt.Fprintln(w, x.text)
 	}
 	for _, m := range st.Members {

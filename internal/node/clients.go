@@ -55,7 +55,7 @@ func (n *Node) newHandler() (*api.Handler, error) {
 	return api.New(api.Deps{
 		KV:      kv.New(n.coordinator, kv.Options{Registers: n.strong, Now: n.deps.Now, OlderNodes: func() bool { return !n.cluster.Able(cluster.CapPackedContexts) }}),
 		Buckets: n.buckets, Access: n.access, Cluster: n.view(), Watch: n.watch.Load(), Explain: n.coordinator, Healing: healing{n}, Membership: membership{n},
-		Measured: n.coordinator.Measured, Vitals: n.vitals,
+		Measured: n.coordinator.Measured, Vitals: n.vitals, Survey: n.surveyor.Take,
 		Peers: n.transport, Self: n.self(), Name: n.cfg.Name, Build: version.Get(), Registry: n.registry, Log: n.log, Now: n.deps.Now,
 	}, n.clientOptions())
 }

@@ -29,6 +29,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/internal/strong"
+	"github.com/dunlindb/dunlin/internal/survey"
 	"github.com/dunlindb/dunlin/internal/transport"
 	"github.com/dunlindb/dunlin/internal/vitals"
 	"github.com/dunlindb/dunlin/internal/watch"
@@ -88,6 +89,7 @@ type Node struct {
 	http        *server.Server
 	registry    *prometheus.Registry
 	vitals      *vitals.Recorder
+	surveyor    *survey.Surveyor
 
 	undo   []func() // what Stop does, last first
 	failed chan error
@@ -396,6 +398,7 @@ func (n *Node) joinProtocols() (err error) {
 	if err := n.joinWatch(); err != nil {
 		return err
 	}
+	n.joinSurvey()
 	if n.handler, err = n.newHandler(); err != nil {
 		return err
 	}

@@ -126,7 +126,8 @@ func (c *counted) of(operation func(), most cost) cost {
 	const rounds, times = 40, 40
 	least := cost{math.MaxInt64, math.MaxInt64, math.MaxInt64, math.MaxFloat64}
 	for round := 0; round < rounds && (round < 3 || !least.within(most)); round++ {
-		before := cost{c.sent.Load(), c.sum("dunlin_coordinator_replica_requests_total"), c.sum("dunlin_storage_batch_ops"), 0}
+		before := cost{messages: c.sum("dunlin_coordinator_replica_requests_total"), commits: c.sum("dunlin_storage_batch_ops")}
+		before.bytes = c.sent.Load()                       // last: gathering metrics sends a survey
 		allocs := testing.AllocsPerRun(times-1, operation) // once more, to warm up
 		least.bytes = min(least.bytes, (c.sent.Load()-before.bytes)/times)
 		least.messages = min(least.messages, (c.sum("dunlin_coordinator_replica_requests_total")-before.messages)/times)

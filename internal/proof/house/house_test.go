@@ -46,6 +46,7 @@ var floors = map[string]int{
 	"internal/replica":          2, // what replicas hold and say: the words of the floors above
 	"internal/peer":             2, // what any protocol needs to call other nodes
 	"internal/spread":           3,
+	"internal/survey":           3,
 	"internal/spread/testnet":   4, // for tests
 	"internal/storage":          3,
 	"internal/transport":        3,

@@ -1,0 +1,121 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/singleflight"
+
+	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/survey"
+	"github.com/dunlindb/dunlin/ring"
+)
+
+// scrapeSurvey is how long a scrape waits for the other members.
+const scrapeSurvey = 2 * time.Second
+
+// joinSurvey lets this node answer surveys, and take one for each scrape.
+func (n *Node) joinSurvey() {
+	v := n.view() // Stop clears n.store
+	n.surveyor = &survey.Surveyor{
+		Self: n.self(), Alive: n.cluster.Alive, Call: n.transport.Call, Ping: coordinator.EndpointPing,
+		Own: func() survey.Report { return n.ownReport(v) },
+		Epochs: func() *ring.Epochs {
+			if v.Ready() != nil { // other members may refuse its calls, although they are well
+				return nil
+			}
+			return v.Epochs()
+		},
+	}
+	n.transport.Handle(survey.Endpoint, n.surveyor.Serve)
+	n.registry.MustRegister(&surveyCollector{surveyor: n.surveyor, view: v})
+}
+
+// ownReport lists the partitions that this node has a reason to doubt.
+func (n *Node) ownReport(v view) (r survey.Report) {
+	if c, known := v.store.Contents(); known {
+		r.Contents = new(survey.Contents(c))
+	}
+	e := v.Epochs()
+	if e == nil {
+		return r
+	}
+	reading, gaps := e.Reading(), n.syncer.Gaps()
+	r.Doubts = map[survey.Reason][]int{survey.Filling: gaps.Filling, survey.Damaged: gaps.Damaged, survey.Uncompared: gaps.Uncompared}
+	if v.Ready() != nil {
+		r.Doubts[survey.NotReady] = reading.Owned(n.surveyor.Self)
+	}
+	if v.store.Status().FullReplica {
+		r.Doubts[survey.DiskFull] = reading.Owned(n.surveyor.Self)
+	}
+	hinted := func(target ring.NodeID, p int) {
+		if p < reading.Partitions() && reading.IsPrimary(p, target) {
+			r.Doubts[survey.Hints] = append(r.Doubts[survey.Hints], p)
+		}
+	}
+	for _, t := range v.store.HintTargets() {
+		for _, p := range t.Partitions {
+			hinted(t.ID, p)
+		}
+	}
+	for _, target := range v.store.DroppedTargets() {
+		for _, d := range v.store.Dropped(target) {
+			hinted(target, d.Partition)
+		}
+	}
+	return r
+}
+
+var (
+	underReplicatedDesc = prometheus.NewDesc("dunlin_cluster_underreplicated_partitions",
+		"Partitions of the whole cluster that have a replica which is down or may lack writes. 0: all data is on all its replicas.", nil, nil)
+	roundTripDesc = prometheus.NewDesc("dunlin_peer_rtt_seconds", "Round trip to another member, measured during the scrape.", []string{"peer"}, nil)
+	keysDesc      = prometheus.NewDesc("dunlin_storage_keys", "Keys with a value on this node.", nil, nil)
+	dataBytesDesc = prometheus.NewDesc("dunlin_storage_data_bytes", "Bytes of this node's keys, values and versions, before compression.", nil, nil)
+)
+
+// surveyCollector leaves out a figure that is not known, where a gauge would show 0.
+type surveyCollector struct {
+	surveyor *survey.Surveyor
+	view     view
+	shared   singleflight.Group // concurrent scrapes share one survey
+}
+
+// Describe implements prometheus.Collector.
+func (c *surveyCollector) Describe(descs chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{underReplicatedDesc, roundTripDesc, keysDesc, dataBytesDesc} {
+		descs <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c *surveyCollector) Collect(metrics chan<- prometheus.Metric) {
+	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
+		if m, err := prometheus.NewConstMetric(d, prometheus.GaugeValue, value, labels...); err == nil {
+			metrics <- m
+		}
+	}
+	if held, known := c.view.store.Contents(); known {
+		gauge(keysDesc, float64(held.Keys))
+		gauge(dataBytesDesc, float64(held.Bytes))
+	}
+	shared, _, _ := c.shared.Do("", func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.Background(), scrapeSurvey)
+		defer cancel()
+		return c.surveyor.Take(ctx), nil
+	})
+	result := shared.(survey.Result)
+	if r := result.Replication; r != nil && r.UnderReplicated != nil {
+		gauge(underReplicatedDesc, float64(*r.UnderReplicated))
+	}
+	roundTrips := make(map[string]time.Duration) // a node and its replacement may have one name
+	for _, m := range result.Members {
+		if m.RoundTrip > 0 {
+			roundTrips[m.Name] = max(roundTrips[m.Name], m.RoundTrip)
+		}
+	}
+	for name, d := range roundTrips {
+		gauge(roundTripDesc, d.Seconds(), name)
+	}
+}
