@@ -41,7 +41,7 @@ func TestOverviewAsksAllMembers(t *testing.T) {
 	for range 2 {
 		doc := w.overview()
 		n1, n2, n3 := doc.Members[0], doc.Members[1], doc.Members[2]
-		if ready := w.Cluster.NotReady == nil; *n1.Ready != ready || n1.Degraded[0] != "disk full" || n1.Version != "1.2.3" || n1.Transfers.PartitionsToFill != 5 {
+		if ready := w.Cluster.NotReady == nil; *n1.Ready != ready || n1.Degraded[0] != "disk full" || n1.Version != "1.2.3 0123456789ab" || n1.Transfers.PartitionsToFill != 5 {
 			t.Errorf("%+v", n1)
 		}
 		if *n2.Ready || n2.Reason != "refused by n1" || !n2.Alive || n2.Partitions != 16 {

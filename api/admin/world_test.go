@@ -13,6 +13,7 @@ import (
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/staleness"
+	"github.com/dunlindb/dunlin/internal/version"
 	"github.com/dunlindb/dunlin/internal/vitals"
 )
 
@@ -35,7 +36,7 @@ func newWorld(t testing.TB, opt api.Options) *world {
 		KV: new(kv.Service), Explain: new(coordinator.Coordinator), // never called
 		Buckets: w.Buckets, Access: w.Access, Cluster: w.Cluster, Healing: w.Healing, Membership: w.Membership, Peers: w.Peers, Watch: w.Watch,
 		Measured: func() staleness.Report { return w.Measured }, Vitals: w.vitals,
-		Self: apitest.Self, Name: "n1", Version: "1.2.3", Registry: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler), Now: now,
+		Self: apitest.Self, Name: "n1", Build: version.Info{Version: "1.2.3", Commit: "0123456789ab"}, Registry: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler), Now: now,
 	}, opt)
 	if err != nil {
 		t.Fatal(err)
