@@ -45,7 +45,8 @@ func traced(h handler) handler {
 		}
 		t := coordinator.NewTrace()
 		r = r.WithContext(context.WithValue(r.Context(), traceKey{}, t))
-		tw := &traceWriter{ResponseWriter: w, api: a, trace: t, json: wantsJSON(r) || accepts(r, objectType)}
+		tw := &traceWriter{ResponseWriter: w, api: a, trace: t, object: accepts(r, objectType)}
+		tw.json = tw.object || wantsJSON(r)
 		if tw.json {
 			r.Header = r.Header.Clone()
 			r.Header.Del("Range") // the answer is a document, not the value
@@ -74,7 +75,8 @@ type traceWriter struct {
 	http.ResponseWriter
 	api    *api
 	trace  *coordinator.Trace
-	json   bool
+	json   bool // the trace goes into the body
+	object bool // the client accepts objectType
 	status int
 	body   bytes.Buffer
 }
@@ -114,7 +116,7 @@ func (t *traceWriter) finish() {
 	h := t.Header()
 	doc := map[string]any{}
 	switch {
-	case h.Get(headerDot) != "": // only the answer with a single stored value has it
+	case h.Get("Content-Security-Policy") != "" && !t.object && t.status != http.StatusMultipleChoices: // values, but not as an object or as siblings
 		doc = t.storedValue()
 		h.Del("Content-Encoding")
 		h.Set("Content-Type", "application/json")
