@@ -53,10 +53,12 @@ paths:
           content: &valueContent
             application/vnd.dunlin.object+json:
               schema: {$ref: '#/components/schemas/Object'}
+            application/json: # without this entry, oapi-codegen reads every JSON value as an Object
+              schema: {description: 'A counter, a set, a document, or a value that was written as JSON'}
             '*/*': {}
         '206':
           description: The bytes that Range names
-          headers:
+          headers: &rangeHeaders
             <<: *valueHeaders
             Content-Range: {schema: {type: string}}
           content:
@@ -82,6 +84,10 @@ paths:
         '412': &failedCondition
           description: A condition does not hold, or `add` would pass `min` or `max`.
           headers: *keyHeaders
+          content: *problem
+        '416':
+          description: The value has no such part.
+          headers: *rangeHeaders
           content: *problem
         default: &error
           description: The request failed. `type` says why, and `outcome` whether a write may have been stored.

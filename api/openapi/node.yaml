@@ -81,9 +81,11 @@ paths:
       responses:
         '200':
           description: The file
+          headers: &etag
+            ETag: {schema: {type: string}}
           content:
             '*/*': {}
-        '304': {description: The browser has the file.}
+        '304': {description: The browser has the file., headers: *etag}
         default: *error
 
 components:
