@@ -54,15 +54,16 @@ func (a *api) explain(w http.ResponseWriter, r *http.Request, q web.Query) *web.
 		return a.failure(err, false)
 	}
 	type replica struct {
-		Node  string    `json:"node"`
-		ID    string    `json:"id"`
-		Role  string    `json:"role"`
-		Alive bool      `json:"alive"`
-		Error string    `json:"error,omitempty"`
-		Epoch uint64    `json:"epoch"`
-		Round uint64    `json:"round"`
-		Copy  *heldJSON `json:"copy,omitempty"`
-		Hint  *heldJSON `json:"hint,omitempty"`
+		Node   string    `json:"node"`
+		ID     string    `json:"id"`
+		Region string    `json:"region,omitempty"`
+		Role   string    `json:"role"`
+		Alive  bool      `json:"alive"`
+		Error  string    `json:"error,omitempty"`
+		Epoch  uint64    `json:"epoch"`
+		Round  uint64    `json:"round"`
+		Copy   *heldJSON `json:"copy,omitempty"`
+		Hint   *heldJSON `json:"hint,omitempty"`
 	}
 	doc := struct {
 		Bucket string `json:"bucket"`
@@ -74,7 +75,7 @@ func (a *api) explain(w http.ResponseWriter, r *http.Request, q web.Query) *web.
 	}{Bucket: t.Bucket, keyText: textOfKey(t.Key), Partition: t.Ring.Partition(t.Bucket, t.Key), Agree: true}
 	for _, x := range all {
 		rep := replica{
-			Node: a.nameOf(x.Node), ID: x.Node.String(), Role: x.Role, Alive: x.Alive, Error: x.Err, Epoch: x.Epoch, Round: x.Round,
+			Node: a.nameOf(x.Node), ID: x.Node.String(), Region: x.Region, Role: x.Role, Alive: x.Alive, Error: x.Err, Epoch: x.Epoch, Round: x.Round,
 		}
 		if x.Err == "" && (x.Role == "primary" || x.Copy.Found) {
 			rep.Copy = t.held(x.Copy)
