@@ -425,7 +425,7 @@ func TestASessionLeavesItsRegionOnlyForAMissingWrite(t *testing.T) {
 			}
 		}
 		w.setFault(nil)
-		for atLeast, want := range map[int]int{2: 0, seen.Late + 1: 1} {
+		for want, atLeast := range []int{2, seen.Late + 1} { // in this order: the second listing repairs nyc
 			page, err := w.nodes[0].c.List(t.Context(), ListRequest{Bucket: "b", Limit: 5, R: Local, AtLeast: atLeast})
 			if err != nil || len(page.Keys) != want {
 				t.Errorf("at least %d: listed %q, %v", atLeast, page.Keys, err)
