@@ -192,6 +192,7 @@ func TestGoldenLayout(t *testing.T) {
 		{"testdata/layout.v2.hex", "4d719d91758a116d0f71f1f828333c83", withoutBuckets(fullLayout())},
 		{"testdata/layout.v3.hex", "4042c9d9073e29c5b2c066e65860c198", fullLayout()},
 		{"testdata/layout.v4.hex", "67d4efa5b799dd7117f0158329125f91", strongLayout()},
+		{"testdata/layout.v5.hex", "1e795f4f27e5edb2b4b291f4e4d3ae4d", regionalLayout()},
 	} {
 		file, err := os.ReadFile(c.file)
 		if err != nil {
@@ -253,7 +254,7 @@ func TestHashCoversEveryField(t *testing.T) {
 }
 
 func TestDecodeLayoutRefuses(t *testing.T) {
-	for _, l := range []Layout{sampleLayout(), withoutBuckets(fullLayout()), fullLayout()} {
+	for _, l := range []Layout{sampleLayout(), withoutBuckets(fullLayout()), fullLayout(), regionalLayout()} {
 		good := l.Encode()
 		for cut := range good {
 			if _, err := DecodeLayout(good[:cut]); !errors.Is(err, wire.ErrMalformed) {
@@ -350,6 +351,7 @@ func TestDecodeLayoutRefusesOtherEncodings(t *testing.T) {
 func FuzzDecodeLayout(f *testing.F) {
 	f.Add(sampleLayout().Encode())
 	f.Add(fullLayout().Encode())
+	f.Add(regionalLayout().Encode())
 	f.Add(families[2].layout(5, 1).Encode())
 	f.Add([]byte{0x97, 1, 1, 0xa1, 'c', 0xc4, 16})
 	f.Add([]byte{0xdd, 0xff, 0xff, 0xff, 0xff})

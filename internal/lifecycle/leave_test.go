@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,7 +19,15 @@ func TestMustStay(t *testing.T) {
 	four, three := l, l
 	four.Buckets = []ring.BucketN{{Bucket: "wide", N: 3}}
 	three.Buckets, three.Members = four.Buckets, l.Members[:3]
-	for want, l := range map[string]ring.Layout{"": four, "the n=3 replicas of bucket wide": three} {
+	split := l
+	split.Members = slices.Clone(l.Members)
+	split.Members[0].Region, split.Members[1].Region = "nyc", "nyc"
+	idle := split
+	idle.Regions = []string{ring.DefaultRegion}
+	if err := mustStay(idle, idle.Members[0].ID); err != nil {
+		t.Errorf("a member without copies: %v", err)
+	}
+	for want, l := range map[string]ring.Layout{"": four, "the n=3 replicas of bucket wide": three, "region nyc has 2 members": split} {
 		if err := mustStay(l, l.Members[0].ID); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%d members: %v", len(l.Members), err)
 		}

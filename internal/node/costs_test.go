@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -54,6 +55,48 @@ func TestCosts(t *testing.T) {
 		}
 		if !ok {
 			t.Errorf("%s costs %q, want %q", x.name, got, x.want)
+		}
+	}
+}
+
+func TestPlansWithRegions(t *testing.T) {
+	// Members 1 to 3 are in x, 4 to 6 in y, and 7 and 8 in z. Each region has a member in each of its zones.
+	all := ring.Layout{Epoch: 1, Cluster: "c", ClusterID: [16]byte{1}, Partitions: 16, N: 3}
+	for i := range 8 {
+		all.Members = append(all.Members, ring.Member{
+			ID: ring.NodeID{byte(i + 1)}, Name: string(rune('a' + i)), Weight: 1, Region: "xyz"[i/3:][:1], Zone: "pqr"[i%3:][:1],
+		})
+	}
+	for _, x := range []struct {
+		holding string
+		change  ring.Change
+		want    []string
+		atRisk  bool
+	}{
+		{"x", ring.Change{AddRegion: "y"}, []string{"may miss the latest writes of another region"}, false},
+		{"x y", ring.Change{AddRegion: "z"}, []string{"region z will hold only 2 of 3"}, false},
+		{"x y", ring.Change{AddRegion: "z", Strong: []string{"s"}}, []string{"only 2 of 3", "strong buckets"}, false},
+		{"x y", ring.Change{DropRegion: "y"}, []string{"region y will hold no copies"}, false},
+		{"x y", ring.Change{Leave: []ring.NodeID{{7}}}, nil, false},
+		{"x y", ring.Change{Remove: []ring.NodeID{{1}}}, []string{"only 2 of 3 replicas in region x"}, false},
+		{"x y z", ring.Change{Remove: []ring.NodeID{{1}, {2}}}, []string{"only 1 of 3 replicas in region x"}, true},
+		{"x y z", ring.Change{Remove: []ring.NodeID{{1}, {2}, {3}}}, []string{"region x is given up"}, true},
+		{"x y", ring.Change{Remove: []ring.NodeID{{1}, {2}, {3}, {7}}}, []string{"given up", "votes of 5 of the 8 members, and 4 answer"}, true},
+	} {
+		now := all
+		now.Regions = strings.Fields(x.holding)
+		then, err := now.Next(x.change)
+		if err != nil {
+			t.Fatal(err)
+		}
+		alive := func(id ring.NodeID) bool { return !then.IsRemoved(id) }
+		if got := costs(now, then, alive); !slices.EqualFunc(got, x.want, strings.Contains) {
+			t.Errorf("%+v costs %q, want %q", x.change, got, x.want)
+		}
+		before, _ := ring.New(now, now.N)
+		after, _ := ring.New(then, then.N)
+		if risk, shared := atRisk(before, after, 0, alive), sharedZones(after, 0, after.Q()); risk != x.atRisk || shared != 0 {
+			t.Errorf("%+v: at risk: %v; %d partitions share a zone", x.change, risk, shared)
 		}
 	}
 }
