@@ -24,6 +24,18 @@ func sampleVote() *voteBody {
 	}}
 }
 
+func sampleRegionalMeta() *meta {
+	m := sampleMeta()
+	m.Region = "nyc"
+	return m
+}
+
+func sampleRegionalVote() *voteBody {
+	v := sampleVote()
+	v.Founders[0].Region = "nyc"
+	return v
+}
+
 func sampleBody() *body {
 	v := sampleVote()
 	return &body{
@@ -93,6 +105,7 @@ func TestVoteHashCoversEveryField(t *testing.T) {
 
 func FuzzMeta(f *testing.F) {
 	f.Add(sampleMeta().encode())
+	f.Add(sampleRegionalMeta().encode())
 	f.Add([]byte{0xdd, 0xff, 0xff, 0xff, 0xff})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := decodeMeta(b)
@@ -108,6 +121,7 @@ func FuzzMeta(f *testing.F) {
 
 func FuzzVote(f *testing.F) {
 	f.Add(sampleVote().encode())
+	f.Add(sampleRegionalVote().encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		v, err := decodeVote(b)
 		if err != nil {
@@ -210,6 +224,7 @@ func TestLaterMessagesAreReadAsFarAsKnown(t *testing.T) {
 
 func FuzzJoin(f *testing.F) {
 	f.Add((&joinRequest{member: sampleVote().Founders[0], replace: true}).encode())
+	f.Add((&joinRequest{member: sampleRegionalVote().Founders[0]}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		j, err := decodeJoin(b)
 		if err != nil {

@@ -40,6 +40,7 @@ func samples() []struct {
 		ID: nodeID("a"), Cluster: "dunlin", ClusterID: digest{4}, Starts: []uint64{1, 1 << 63}, Lineages: [][16]byte{{1}, {2}},
 		Journal: true, Frame: 300, AtStarts: []uint64{1 << 63, 300},
 	}
+	regional := sampleRegionalVote()
 	whole := *sampleBody()
 	whole.Progress = table.Encode()
 	return []struct {
@@ -67,6 +68,9 @@ func samples() []struct {
 		{"promise", (&promise{proposer: nodeID("a"), layout: layout}).encode(), again(decodePromise, (*promise).encode)},
 		{"force", (&forceMessage{kind: forceAsk, layout: layout}).encode(), again(decodeForce, func(m forceMessage) []byte { return m.encode() })},
 		{"promised", encodePromised(true), again(decodePromised, encodePromised)},
+		{"meta with a region", sampleRegionalMeta().encode(), again(decodeMeta, func(m meta) []byte { return m.encode() })},
+		{"vote with regions", regional.encode(), again(decodeVote, (*voteBody).encode)},
+		{"join with a region", (&joinRequest{member: regional.Founders[0]}).encode(), again(decodeJoin, func(j joinRequest) []byte { return j.encode() })},
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // memberlist never heals a cut by itself: it forgets dead nodes after half a minute, and then both sides are
@@ -14,25 +16,34 @@ import (
 const (
 	eagerRounds  = 10 // first rounds, five times as fast: nodes that start together find each other soon
 	seedEveryNth = 6  // how often seeds without a name are asked although others are alive
+	dialsAtOnce  = 16 // each address that does not answer takes the stream timeout
 )
 
 func (c *Cluster) rejoin(ctx context.Context) {
 	defer c.running.Done()
+	var dials errgroup.Group
+	dials.SetLimit(dialsAtOnce)
+	defer dials.Wait()
+	seek := func(addr string) {
+		dials.Go(func() error {
+			for _, ip := range c.resolve(ctx, addr) {
+				if ctx.Err() == nil {
+					c.join(ip)
+				}
+			}
+			return nil
+		})
+	}
 	for round := 0; ; round++ {
 		for _, addr := range c.targets(round) {
-			for _, ip := range c.resolve(ctx, addr) {
-				if ctx.Err() != nil {
-					return
-				}
-				c.join(ip)
-			}
+			seek(addr)
 		}
 		pause := rejoinInterval
 		if round < eagerRounds && c.Ready() != nil {
 			pause /= 5
 		}
 		pause += c.jitter(pause*2/5) - pause/5
-		if !c.meet(ctx, time.After(pause)) {
+		if !c.meet(ctx, time.After(pause), seek) {
 			return
 		}
 	}
@@ -40,7 +51,7 @@ func (c *Cluster) rejoin(ctx context.Context) {
 
 // meet exchanges states with nodes that have connected although they seem dead, until the next round. It returns false when
 // ctx ends.
-func (c *Cluster) meet(ctx context.Context, next <-chan time.Time) bool {
+func (c *Cluster) meet(ctx context.Context, next <-chan time.Time, seek func(addr string)) bool {
 	for {
 		select {
 		case <-ctx.Done():
@@ -48,7 +59,7 @@ func (c *Cluster) meet(ctx context.Context, next <-chan time.Time) bool {
 		case <-next:
 			return true
 		case addr := <-c.met:
-			c.join(addr)
+			seek(addr)
 		}
 	}
 }

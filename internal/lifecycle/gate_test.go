@@ -7,20 +7,6 @@ import (
 	"github.com/dunlindb/dunlin/ring"
 )
 
-// One of three members has not answered a node that starts. If it lives, it may be the only one that knows of later writes.
-func TestWhoIsWaitedForAtAStart(t *testing.T) {
-	var members []ring.Member
-	for i := range 3 {
-		members = append(members, ring.Member{ID: ring.NodeID{byte(i + 1)}})
-	}
-	met := map[ring.NodeID]bool{{1}: true, {2}: true}
-	for _, alive := range []bool{true, false} {
-		if got := unmet(members, met, func(ring.NodeID) bool { return alive }); got != alive {
-			t.Errorf("the third is alive: %v; it is waited for: %v", alive, got)
-		}
-	}
-}
-
 // A node with a damaged journal enters the reap rounds that others tell. In a round of an older copy it would take old objects.
 func TestNobodyHearsReapRoundsOfADirectoryThatMayBeAnOlderCopy(t *testing.T) {
 	var g Gate

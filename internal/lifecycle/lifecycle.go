@@ -89,6 +89,6 @@ func wake(c chan<- struct{}) {
 }
 
 func isMember(r *ring.Ring, id ring.NodeID) bool {
-	_, is := r.Layout().Member(id)
+	_, is := r.Member(id)
 	return is
 }

@@ -144,7 +144,7 @@ func (m *Manager) Incomplete(e *ring.Epochs) error {
 	case len(ps) > 0:
 		return fmt.Errorf("%d partitions are being filled", len(ps))
 	}
-	if _, stays := e.Newest().Layout().Member(m.deps.Self); !stays {
+	if _, stays := e.Newest().Member(m.deps.Self); !stays {
 		if hints := m.deps.Handoff.Pending(); hints > 0 {
 			return fmt.Errorf("%d hints for other nodes are still here", hints)
 		}

@@ -2,7 +2,6 @@ package lifecycle
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -65,43 +64,12 @@ func (m *Manager) verify(ctx context.Context) {
 	}
 }
 
-// meet returns when most members and all live ones have answered, verifyRest after most have answered, or when ctx ends.
+// meet waits until enough members of r have accepted this start, or ctx ends.
 func (m *Manager) meet(ctx context.Context, r *ring.Ring) {
-	met := map[ring.NodeID]bool{m.deps.Self: true}
-	var most time.Time // when most of the members had been met
-	tick := time.NewTicker(verifyPause)
-	defer tick.Stop()
-	for {
-		if len(met) > len(r.Members())/2 {
-			if most.IsZero() {
-				most = time.Now()
-			}
-			if time.Since(most) >= verifyRest || !unmet(r.Members(), met, m.deps.Cluster.Alive) {
-				return
-			}
-		}
-		for _, member := range r.Members() {
-			if met[member.ID] {
-				continue
-			}
-			call, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-			// Gossip must show the member alive, too. Otherwise the first requests would find too few replicas.
-			if _, err := m.deps.Peers.Call(call, member.ID, coordinator.EndpointPing, nil); err == nil && m.deps.Cluster.Alive(member.ID) {
-				met[member.ID] = true
-			}
-			cancel()
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// unmet reports whether a live member has not answered yet.
-func unmet(members []ring.Member, met map[ring.NodeID]bool, alive func(ring.NodeID) bool) bool {
-	return slices.ContainsFunc(members, func(member ring.Member) bool { return !met[member.ID] && alive(member.ID) })
+	meeting{self: m.deps.Self, ring: r, alive: m.deps.Cluster.Alive, ping: func(ctx context.Context, id ring.NodeID) error {
+		_, err := m.deps.Peers.Call(ctx, id, coordinator.EndpointPing, nil)
+		return err
+	}}.run(ctx)
 }
 
 // learn asks all live peers for the bucket properties and users that changed while this node was down. The node does so

@@ -47,7 +47,7 @@ func (r *Reaper) admit(from ring.NodeID, m *request) (primary bool, err error) {
 		return false, fmt.Errorf("%w: epoch %d", ErrEpoch, m.epoch)
 	}
 	for _, id := range []ring.NodeID{from, r.deps.Self} {
-		if _, ok := rg.Layout().Member(id); !ok {
+		if _, ok := rg.Member(id); !ok {
 			return false, fmt.Errorf("%w: %v is no member", ErrEpoch, id)
 		}
 	}
