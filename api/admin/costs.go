@@ -3,26 +3,36 @@ package admin
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/dunlindb/dunlin/ring"
 )
 
-// FewerReplicas describes what gets worse for some keys whose n is was in the layout now, and is in then. It returns a text
-// for each region that keeps copies of them, but fewer.
+// FewerReplicas describes what gets worse for some keys whose n is was in the layout now, and is in then. It names the regions
+// that keep copies of them, but fewer. Regions with the same numbers share a text.
 func FewerReplicas(keys string, now, then ring.Layout, was, is int) (out []string) {
-	regions := then.HoldingRegions()
-	for _, region := range regions {
+	type loss struct{ before, after int }
+	var losses []loss
+	where := map[loss][]string{}
+	for _, region := range then.HoldingRegions() {
 		members := len(then.MembersIn(region))
-		before, after := min(was, len(now.MembersIn(region))), min(is, members)
+		l := loss{min(was, len(now.MembersIn(region))), min(is, members)}
 		switch {
-		case after >= before || !slices.Contains(now.HoldingRegions(), region):
-		case len(regions) == 1:
-			out = append(out, fewerInAll(keys, before, after, members))
-		case after > 2:
-			out = append(out, fmt.Sprintf("%s will have %d replicas in region %s instead of %d", keys, after, region, before))
-		default:
-			out = append(out, fmt.Sprintf("%s will have only %d of %d replicas in region %s. A local quorum there needs all that are left", keys, after, before, region))
+		case l.after >= l.before || !slices.Contains(now.HoldingRegions(), region):
+			continue
+		case len(then.HoldingRegions()) == 1:
+			return []string{fewerInAll(keys, l.before, l.after, members)}
+		case where[l] == nil:
+			losses = append(losses, l)
 		}
+		where[l] = append(where[l], region)
+	}
+	for _, l := range losses {
+		text := fmt.Sprintf("%s will have only %d of %d replicas in region %s", keys, l.after, l.before, strings.Join(where[l], " and in "))
+		if l.after <= 2 {
+			text += ". A local quorum there needs all that are left"
+		}
+		out = append(out, text)
 	}
 	return out
 }

@@ -77,6 +77,7 @@ func TestPlansWithRegions(t *testing.T) {
 		{"x y", ring.Change{AddRegion: "z"}, []string{"region z will hold only 2 of 3"}, false},
 		{"x y", ring.Change{AddRegion: "z", Strong: []string{"s"}}, []string{"only 2 of 3", "strong buckets"}, false},
 		{"x y", ring.Change{DropRegion: "y"}, []string{"region y will hold no copies"}, false},
+		{"x y z", ring.Change{BucketN: map[string]int{"b": 2}}, []string{"only 2 of 3 replicas in region x and in y."}, false},
 		{"x y", ring.Change{Leave: []ring.NodeID{{7}}}, nil, false},
 		{"x y", ring.Change{Remove: []ring.NodeID{{1}}}, []string{"only 2 of 3 replicas in region x"}, false},
 		{"x y z", ring.Change{Remove: []ring.NodeID{{1}, {2}}}, []string{"only 1 of 3 replicas in region x"}, true},
