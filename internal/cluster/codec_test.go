@@ -192,13 +192,16 @@ func FuzzFiles(f *testing.F) {
 // During an upgrade a node of a later release appends fields; this one must still see it.
 func TestLaterMessagesAreReadAsFarAsKnown(t *testing.T) {
 	later := func(b []byte) []byte { // one more field, next format
-		head := []byte{b[0] + 1}
-		if b[0] == 0x9f { // the most fields that fit into the first byte
-			head = []byte{0xdc, 0, 16}
+		b = slices.Concat(b, []byte{7})
+		count := 0
+		if b[0] == 0xdc { // 16 fields or more are counted in the third byte
+			count = 2
 		}
-		return slices.Concat(head, []byte{b[1] + 1}, b[2:], []byte{7})
+		b[count]++
+		b[count+1]++
+		return b
 	}
-	if m, err := decodeMeta(later(sampleMeta().encode())); err != nil || m != *sampleMeta() {
+	if m, err := decodeMeta(later(sampleRegionalMeta().encode())); err != nil || m != *sampleRegionalMeta() {
 		t.Errorf("meta: %+v, %v", m, err)
 	}
 	if b, err := decodeBody(later(sampleBody().encode())); err != nil || !reflect.DeepEqual(b, sampleBody()) {
