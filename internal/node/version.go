@@ -12,8 +12,8 @@ import (
 // buildInfo is the metric whose labels describe the program.
 func buildInfo() prometheus.Collector {
 	v := version.Get()
-	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "dunlin_build_info", Help: "Always 1. The labels describe the program.",
-		ConstLabels: prometheus.Labels{"version": v.Version, "commit": v.Commit, "modified": strconv.FormatBool(v.Modified), "go": runtime.Version()},
-	}, func() float64 { return 1 })
+	info := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "dunlin_build_info", Help: "Always 1. The labels describe the program."},
+		[]string{"commit", "go", "modified", "version"})
+	info.WithLabelValues(v.Commit, runtime.Version(), strconv.FormatBool(v.Modified), v.Version).Set(1)
+	return info
 }
