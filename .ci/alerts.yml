@@ -9,6 +9,9 @@ tests:
       - {series: 'dunlin_cluster_members{instance="n1"}', values: 3x30}
       - {series: 'dunlin_cluster_members_alive{instance="n1"}', values: 3x30}
       - {series: 'dunlin_clock_seconds{instance="n1"}', values: 0.3+60x30}
+      # A restart takes some minutes, and the lag is unknown for a moment after it.
+      - {series: 'dunlin_cluster_underreplicated_partitions{instance="n1"}', values: 0x19 1024x9 0}
+      - {series: 'dunlin_region_lag_seconds{instance="n1",region="us"}', values: 25x20 Inf 25x9}
       - {series: 'dunlin_http_requests_total{instance="n1",route="/batch",code="200"}', values: 0+60x30}
       - {series: 'dunlin_http_batch_operations_total{instance="n1",op="put",code="204"}', values: 0+6000x30}
       - {series: 'dunlin_http_batch_operations_total{instance="n1",op="get",code="404"}', values: 0+6000x30}
@@ -89,6 +92,23 @@ tests:
       - expr: *firing
         eval_time: 10m
         exp_samples: [{labels: '{alertname="DunlinBatchLinesFail",severity="page"}', value: 1}]
+
+  - name: partitions stay under-replicated, and one node of eu does not get its writes to us
+    interval: 1m
+    input_series:
+      - {series: 'dunlin_cluster_ready{instance="n1"}', values: 1x30}
+      - {series: 'dunlin_cluster_underreplicated_partitions{instance="n1"}', values: 12x30}
+      - {series: 'dunlin_cluster_underreplicated_partitions{instance="n2"}', values: 12x30}
+      - {series: 'dunlin_region_lag_seconds{instance="n1",region="us"}', values: 20x30}
+      - {series: 'dunlin_region_lag_seconds{instance="n2",region="us"}', values: 20+60x30}
+      - {series: 'dunlin_region_lag_seconds{instance="n3",region="eu"}', values: 20x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 6m, exp_samples: []}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="DunlinRegionLags",alertstate="firing",region="us",severity="ticket"}', value: 1}
+          - {labels: 'ALERTS{alertname="DunlinUnderReplicated",alertstate="firing",severity="ticket"}', value: 1}
 
   - name: clocks are off; n3 has one slow scrape, and n4 an older program without the metric
     interval: 1m

@@ -21,32 +21,33 @@ import (
 )
 
 type cli struct {
-	Serve     serveCmd     `cmd:"" help:"Run one node."`
-	Dev       devCmd       `cmd:"" help:"Run a whole cluster on this machine, each node its own process."`
-	Status    statusCmd    `cmd:"" help:"Show the members of a cluster and how they are."`
-	Kv        kvCmd        `cmd:"" help:"Read and write keys."`
-	Lock      lockCmd      `cmd:"" help:"Run a command while holding a lock in a strong bucket."`
-	Import    loadCmd      `cmd:"" aliases:"load" help:"Write the records of a file (NDJSON, JSON, CSV) to a bucket, resumably."`
-	Export    exportCmd    `cmd:"" help:"Write the keys of a bucket as NDJSON or CSV."`
-	Bucket    bucketCmd    `cmd:"" help:"List buckets, show and set their properties, and drop them."`
-	Backup    backupCmd    `cmd:"" help:"Save a running cluster to a file, stdout or S3."`
-	Restore   restoreCmd   `cmd:"" help:"Write a backup to a cluster."`
-	Bench     benchCmd     `cmd:"" help:"Measure rate, latency and cost of a cluster under a load."`
-	Repair    repairCmd    `cmd:"" help:"Compare all replicas of all keys and mend what differs."`
-	Torture   tortureCmd   `cmd:"" help:"Ill-treat a cluster of its own, and judge whether it keeps its promises."`
-	Staleness stalenessCmd `cmd:"" help:"Show for each R and W how often reads miss a write, and what the choice costs."`
-	Plan      planCmd      `cmd:"" help:"Show what a change of the members would move, and change nothing."`
-	Leave     leaveCmd     `cmd:"" help:"Let a member go: it hands over what it holds first."`
-	Remove    removeCmd    `cmd:"" help:"Give up members that are stopped for good."`
-	Replace   replaceCmd   `cmd:"" help:"Let a new node take the place of a member whose disk is lost."`
-	Update    updateCmd    `cmd:"" help:"Give a member another weight or zone."`
-	Region    regionCmd    `cmd:"" help:"Add or drop a region that holds copies of every key."`
-	Cancel    cancelCmd    `cmd:"" help:"Take back the change of the members that is under way."`
-	Cert      certCmd      `cmd:"" help:"Make certificates and a secret for a cluster of your own."`
-	User      userCmd      `cmd:"" help:"Make users, tokens and rights, and take them back."`
-	Token     tokenCmd     `cmd:"" help:"Make a credential for the operator of a cluster."`
-	Health    healthCmd    `cmd:"" help:"Tell by exit code whether the node on this machine is ready (for container health checks)."`
-	Version   versionCmd   `cmd:"" help:"Print the version and the commit."`
+	Serve      serveCmd      `cmd:"" help:"Run one node."`
+	Dev        devCmd        `cmd:"" help:"Run a whole cluster on this machine, each node its own process."`
+	Status     statusCmd     `cmd:"" help:"Show the members of a cluster and how they are."`
+	Kv         kvCmd         `cmd:"" help:"Read and write keys."`
+	Lock       lockCmd       `cmd:"" help:"Run a command while holding a lock in a strong bucket."`
+	Import     loadCmd       `cmd:"" aliases:"load" help:"Write the records of a file (NDJSON, JSON, CSV) to a bucket, resumably."`
+	Export     exportCmd     `cmd:"" help:"Write the keys of a bucket as NDJSON or CSV."`
+	Bucket     bucketCmd     `cmd:"" help:"List buckets, show and set their properties, and drop them."`
+	Backup     backupCmd     `cmd:"" help:"Save a running cluster to a file, stdout or S3."`
+	Restore    restoreCmd    `cmd:"" help:"Write a backup to a cluster."`
+	Bench      benchCmd      `cmd:"" help:"Measure rate, latency and cost of a cluster under a load."`
+	Repair     repairCmd     `cmd:"" help:"Compare all replicas of all keys and mend what differs."`
+	Torture    tortureCmd    `cmd:"" help:"Ill-treat a cluster of its own, and judge whether it keeps its promises."`
+	Staleness  stalenessCmd  `cmd:"" help:"Show for each R and W how often reads miss a write, and what the choice costs."`
+	Plan       planCmd       `cmd:"" help:"Show what a change of the members would move, and change nothing."`
+	Leave      leaveCmd      `cmd:"" help:"Let a member go: it hands over what it holds first."`
+	Remove     removeCmd     `cmd:"" help:"Give up members that are stopped for good."`
+	Replace    replaceCmd    `cmd:"" help:"Let a new node take the place of a member whose disk is lost."`
+	Update     updateCmd     `cmd:"" help:"Give a member another weight or zone."`
+	Region     regionCmd     `cmd:"" help:"Add or drop a region that holds copies of every key."`
+	Cancel     cancelCmd     `cmd:"" help:"Take back the change of the members that is under way."`
+	Cert       certCmd       `cmd:"" help:"Make certificates and a secret for a cluster of your own."`
+	User       userCmd       `cmd:"" help:"Make users, tokens and rights, and take them back."`
+	Token      tokenCmd      `cmd:"" help:"Make a credential for the operator of a cluster."`
+	Monitoring monitoringCmd `cmd:"" help:"Write alert rules, a dashboard and the configuration for Prometheus and Grafana."`
+	Health     healthCmd     `cmd:"" help:"Tell by exit code whether the node on this machine is ready (for container health checks)."`
+	Version    versionCmd    `cmd:"" help:"Print the version and the commit."`
 
 	Completion completionCmd `cmd:"" help:"Print the script that makes a shell complete commands and flags."`
 	Complete   completeCmd   `cmd:"" name:"__complete" hidden:"" help:"Complete a command line, for those scripts."`

@@ -7,6 +7,9 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/dunlindb/dunlin/docs"
+	"github.com/dunlindb/dunlin/internal/monitoring"
 )
 
 // metrics returns the labels of all of a running node's own metrics, by name, also of those that have no value yet.
@@ -30,20 +33,19 @@ func metrics(t *testing.T, n *Node) map[string]string {
 	return found
 }
 
-// docs/monitoring.md names each metric of a node once in its table, with its labels, and nothing else. The alert rules use only what there is.
+// docs/monitoring.md names each metric of a node once in its table, with its labels, and nothing else. The alert rules and the dashboard
+// use only what there is.
 func TestMetricsAreDocumented(t *testing.T) {
 	found := metrics(t, start(t, settings(t, 1)[0]))
 	page, err := os.ReadFile("../../docs/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	rules, err := os.ReadFile("../../docs/dunlin-rules.yml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range regexp.MustCompile(`dunlin_\w+`).FindAllString(string(rules), -1) {
-		if _, ok := found[name]; !ok {
-			t.Errorf("docs/dunlin-rules.yml uses %s, which is no metric", name)
+	for file, text := range map[string]string{"docs/dunlin-rules.yml": docs.AlertRules, "internal/monitoring/dashboard.json": monitoring.Dashboard} {
+		for _, name := range regexp.MustCompile(`dunlin_\w+`).FindAllString(text, -1) {
+			if _, ok := found[strings.TrimSuffix(name, "_bucket")]; !ok {
+				t.Errorf("%s uses %s, which is no metric", file, name)
+			}
 		}
 	}
 	documented := map[string]bool{}

@@ -89,6 +89,10 @@ func TestCompose(t *testing.T) {
 			need(t, "docker", composeIs(c.command, c.version))
 			secureStory(t, c.command)
 		})
+		t.Run(c.name+" monitoring", func(t *testing.T) {
+			need(t, "docker", composeIs(c.command, c.version))
+			monitoringStory(t, c.command)
+		})
 	}
 }
 

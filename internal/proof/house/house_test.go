@@ -35,6 +35,9 @@ var floors = map[string]int{
 	"internal/index":            0, // knows badger, and nothing of ours
 	"ring":                      1,
 	"vclock":                    1,
+	"docs":                      0, // embeds the alert rules
+	"internal/monitoring":       1,
+	"internal/proof/grafana":    0, // in a module of its own
 	"internal/admission":        1,
 	"internal/bulk":             1, // knows the cluster through client only
 	"internal/backup":           2,
