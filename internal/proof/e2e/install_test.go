@@ -75,7 +75,7 @@ StandardOutput=file:/package.log
 		t.Fatal(err)
 	}
 	_, err := docker(t, 15*time.Minute, "systemd-nspawn", "--quiet", "--directory", root, "--machine", fmt.Sprint("dunlin-e2e-", os.Getpid()),
-		"--register=no", "--keep-unit", "--private-network", "--link-journal=no", "--console=passive", "--boot", "systemd.unit=check.service")
+		"--register=no", "--keep-unit", "--private-network", "--resolv-conf=delete", "--link-journal=no", "--console=passive", "--boot", "systemd.unit=check.service")
 	log, _ := os.ReadFile(root + "/package.log") // the error above says why there is none
 	if err != nil || !strings.HasSuffix(string(log), "all is well\n") {
 		t.Fatalf("%v\n%s", err, log[max(0, len(log)-6000):])

@@ -62,7 +62,7 @@ mkdir /etc/systemd/system/dunlin.service.d
 printf '[Service]\nCapabilityBoundingSet=CAP_NET_BIND_SERVICE\nAmbientCapabilities=CAP_NET_BIND_SERVICE\n' >/etc/systemd/system/dunlin.service.d/override.conf
 dpkg -i dunlin_*.deb
 ready
-DUNLIN_SECRET_FILE=/etc/dunlin/secret holds --url https://localhost --ca /etc/dunlin/ca.crt
+DUNLIN_SECRET_FILE=/etc/dunlin/secret holds --url https://127.0.0.1 --ca /etc/dunlin/ca.crt
 
 : purging stops the node, and keeps the data
 pid=$(unit MainPID)
