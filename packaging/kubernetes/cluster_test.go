@@ -15,6 +15,7 @@ import (
 	"time"
 
 	apps "k8s.io/api/apps/v1"
+	"k8s.io/apimachinery/pkg/labels"
 )
 
 const (
@@ -109,7 +110,10 @@ func (c *cluster) newIP() netip.Addr {
 // create starts a pod in one of three zones. Its name resolves after dnsDelay.
 func (c *cluster) create(ordinal int, ip netip.Addr) {
 	c.t.Helper()
-	p := &pod{name: c.podName(ordinal), zone: fmt.Sprint("zone-", ordinal%3), container: fmt.Sprint(c.name, "-", ordinal), ip: ip, endProbes: func() {}}
+	p := &pod{
+		name: c.podName(ordinal), zone: fmt.Sprint("zone-", ordinal%3), container: fmt.Sprint(c.name, "-", ordinal), ip: ip,
+		labels: maps.Clone(c.set.Spec.Template.Labels), endProbes: func() {},
+	}
 	c.mu.Lock()
 	c.pods[ordinal] = p
 	c.mu.Unlock()
@@ -188,16 +192,38 @@ func (c *cluster) roll() {
 	}
 }
 
+// restartAll kills all pods, and then starts each at the address that next returns.
+func (c *cluster) restartAll(next func(old []netip.Addr, ordinal int) netip.Addr) {
+	c.t.Helper()
+	var old []netip.Addr
+	for ordinal := range len(c.pods) {
+		old = append(old, c.pods[ordinal].ip)
+		c.kill(ordinal)
+	}
+	for ordinal := range old {
+		c.create(ordinal, next(old, ordinal))
+	}
+}
+
 // exec is kubectl exec dunlin-0 -- /dunlin.
 func (c *cluster) exec(args ...string) string {
 	c.t.Helper()
 	return docker(c.t, append([]string{"exec", c.pods[0].container, "/dunlin"}, args...)...)
 }
 
+// unlabel is kubectl label pod NAME LABEL-.
+func (c *cluster) unlabel(ordinal int, label string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.pods[ordinal].labels, label)
+}
+
 // endpoints returns the URLs behind the service for clients.
 func (c *cluster) endpoints() (urls []string) {
-	for _, p := range c.all() {
-		if p.ready() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.pods {
+		if p.ready() && labels.SelectorFromSet(c.clients.Spec.Selector).Matches(p.labels) {
 			urls = append(urls, c.url(p))
 		}
 	}

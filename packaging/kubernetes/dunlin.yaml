@@ -5,7 +5,7 @@ metadata:
   name: dunlin
   labels: {app.kubernetes.io/name: dunlin}
 spec:
-  selector: {app.kubernetes.io/name: dunlin}
+  selector: {app.kubernetes.io/name: dunlin, serves-clients: "true"}
   ports:
     - {name: http, port: 8000, targetPort: http}
 ---
@@ -49,7 +49,9 @@ spec:
     matchLabels: {app.kubernetes.io/name: dunlin}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: dunlin}
+      labels:
+        app.kubernetes.io/name: dunlin
+        serves-clients: "true" # remove it from a pod that is about to leave the cluster
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # they would set variables such as DUNLIN_PORT

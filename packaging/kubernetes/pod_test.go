@@ -11,6 +11,7 @@ import (
 	"time"
 
 	core "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
 )
 
 // pod is one run of the manifest's container, with the probes of a kubelet.
@@ -18,6 +19,7 @@ type pod struct {
 	name, zone, container string
 	ip                    netip.Addr
 	readySince            atomic.Pointer[time.Time] // nil: not ready
+	labels                labels.Set                // guarded by cluster.mu
 	endProbes             func()
 }
 

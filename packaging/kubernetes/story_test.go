@@ -49,25 +49,33 @@ func TestLifeOfAStatefulSet(t *testing.T) {
 	c.scale(5)
 	after("scaled up", 5)
 
-	// All pods start again at once, each at the address of another. Their names point to the wrong pod for a while.
-	var ips []netip.Addr
-	for ordinal := range 5 {
-		ips = append(ips, c.pods[ordinal].ip)
-		c.kill(ordinal)
-	}
-	for ordinal := range 5 {
-		c.create(ordinal, ips[(ordinal+1)%5])
-	}
+	// All pods start again at once, and their names keep the old addresses for a while. The first time each pod gets the address
+	// of another. The second time no address that a node remembers leads anywhere.
+	c.restartAll(func(old []netip.Addr, ordinal int) netip.Addr { return old[(ordinal+1)%len(old)] })
 	after("killed, and addresses exchanged", 5)
+	c.restartAll(func([]netip.Addr, int) netip.Addr { return c.newIP() })
+	after("killed, and all addresses new", 5)
 
-	c.exec("leave", c.podName(4), "--yes")
-	c.exec("leave", c.podName(3), "--yes")
+	for _, ordinal := range []int{4, 3} {
+		c.unlabel(ordinal, "serves-clients")
+		c.exec("leave", c.podName(ordinal), "--yes")
+	}
 	c.scale(3)
-	c.deleteClaim(4)
-	c.deleteClaim(3)
 	after("scaled down", 3)
 
-	// A founder loses its volume, and a name that has left is used again.
+	// Nobody has deleted the claim, so the new pod is the node that has left.
+	c.scale(4)
+	until(t, func() error {
+		if out, _ := tryDocker("exec", c.pods[3].container, "/dunlin", "status"); !strings.Contains(out, "has left the cluster") {
+			return fmt.Errorf("status does not say why the pod is not ready: %s", out)
+		}
+		return nil
+	})
+	c.delete(3)
+	c.deleteClaim(3)
+	c.scale(4)
+	after("scaled up again", 4)
+
 	c.kill(2)
 	c.deleteClaim(2)
 	c.create(2, c.newIP())
@@ -78,8 +86,7 @@ func TestLifeOfAStatefulSet(t *testing.T) {
 		}
 		return err
 	})
-	c.scale(4)
-	after("replaced, and scaled up again", 4)
+	after("a founder's volume lost", 4)
 }
 
 // direct opens a connection for each request, so each may reach another pod.
