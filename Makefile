@@ -10,14 +10,14 @@ DIST ?= dist
 
 # With the profile of a load: a little less CPU, and a compilation of everything for it.
 build:
-	go build -pgo cmd/dunlin/load.pgo -o dunlin ./cmd/dunlin
+	go build -pgo cmd/dunlin/load.pgo -ldflags "-X github.com/dunlindb/dunlin/internal/version.linked=$$(packaging/head-commit)" -o dunlin ./cmd/dunlin
 
 # Tarballs, Debian packages and checksums. Each of the PLATFORMS takes some minutes the first time.
 release:
 	packaging/release $(DIST) $(PLATFORMS)
 
 image:
-	docker build --build-arg COMMIT=$$([ ! -e .git ] || git rev-parse HEAD) -t dunlin:latest .
+	docker build --build-arg COMMIT=$$(packaging/head-commit) -t dunlin:latest .
 
 test:
 	go test ./...

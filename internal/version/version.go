@@ -17,7 +17,8 @@ const source = "0.3.0-dev"
 // archived is replaced with the commit by git archive; see .gitattributes.
 const archived = "$Format:%H$"
 
-// linked is the commit that a build without git gives to the linker, as the Dockerfile does.
+// linked is what packaging/head-commit prints. make and the Dockerfile give it to the linker, because Go records no commit in a
+// linked work tree or without git.
 var linked string
 
 // Unknown is the Commit of a build that has recorded none, such as one by go run.
@@ -27,7 +28,7 @@ const Unknown = "unknown"
 type Info struct {
 	Version  string // a semantic version, without "v"
 	Commit   string // 12 hexadecimal digits, or Unknown
-	Modified bool   // Go saw changes that were not committed
+	Modified bool   // the build saw changes that were not committed
 }
 
 // Get describes this program. It is safe for concurrent use.
@@ -45,8 +46,8 @@ var (
 func describe(build *debug.BuildInfo, linked, archived string) Info {
 	info := Info{Version: source, Commit: Unknown}
 	for _, commit := range []string{linked, archived} {
-		if commitHash.MatchString(commit) {
-			info.Commit = short(commit)
+		if commit, dirty := strings.CutSuffix(commit, "-dirty"); commitHash.MatchString(commit) {
+			info.Commit, info.Modified = short(commit), dirty
 			return info
 		}
 	}

@@ -25,6 +25,7 @@ func TestEachKindOfBuild(t *testing.T) {
 		{name: "go install of a tag", build: build("v1.2.3-rc.1"), want: "1.2.3-rc.1 (commit unknown)"},
 		{name: "go run", build: build("(devel)"), archived: "$Format:%H$", want: source + " (commit unknown)"},
 		{name: "no information", want: source + " (commit unknown)"},
+		{name: "make with changes", build: build("(devel)"), linked: "0123456789ab-dirty", want: source + " 0123456789ab with local changes"},
 		{name: "image", build: build("(devel)"), linked: commit, want: source + " 0123456789ab"},
 		{name: "image with a commit that is none", build: build("(devel)"), linked: "main", want: source + " (commit unknown)"},
 		{name: "archive in another repository", build: build("v9.0.0+dirty", revision, modified), archived: other, want: source + " fedcba987654"},
