@@ -31,6 +31,9 @@ var changes = []fault{
 	{"restore", (*strike).restore},
 	{"overlap", (*strike).overlap},
 	{"regroup", (*strike).regroup},
+	{"region add", (*strike).addRegion},
+	{"region drop", (*strike).dropRegion},
+	{"region lost", (*strike).loseRegion},
 }
 
 // See firstFaults.

@@ -131,7 +131,7 @@ func (c *conn) Write(b []byte) (int, error) {
 			return done, nil
 		case room > 0:
 			n := min(room, len(b)-done)
-			at := time.Now().Add(f.delay())
+			at := time.Now().Add(f.delay() + f.distances[c.link])
 			if at.Before(c.out.last) {
 				at = c.out.last
 			}

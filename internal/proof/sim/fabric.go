@@ -33,6 +33,7 @@ type fabric struct {
 	gossips   map[string]string   // host to its gossip address
 	dark      map[netip.Addr]bool // addresses of machines that went without a word
 	ports     int
+	distances map[link]time.Duration // added to each delay
 }
 
 // link is a direction between two hosts.
@@ -74,6 +75,23 @@ func (f *fabric) setCuts(cuts, gossips map[link]bool) {
 	f.cuts, f.talks = cuts, gossips
 	f.cutGossip()
 	f.wake()
+}
+
+// setDistances replaces the fixed delays of links, from now on.
+func (f *fabric) setDistances(d map[link]time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.distances = d
+	f.delayGossip()
+}
+
+// delayGossip gives the distances to the gossip network, by the hosts' present addresses. The lock is held.
+func (f *fabric) delayGossip() {
+	byAddress := map[[2]string]time.Duration{}
+	for l, d := range f.distances {
+		byAddress[[2]string{f.gossips[l.from], f.gossips[l.to]}] = d
+	}
+	f.gossip.SetDistances(byAddress)
 }
 
 // cutGossip tells the gossip network of the cuts; hosts change their addresses. The lock is held.
@@ -155,6 +173,7 @@ func (h *host) openGossip(port uint16) (*gossipnet.Transport, error) {
 	h.gossip = t
 	h.f.gossips[h.name] = addr
 	h.f.cutGossip()
+	h.f.delayGossip()
 	return t, nil
 }
 
@@ -218,6 +237,9 @@ func (h *host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	f.mu.Lock()
 	wait := f.delay() + f.delay()
+	if l := f.listeners[addr]; l != nil {
+		wait += 2 * f.distances[link{h.name, l.host.name}]
+	}
 	f.mu.Unlock()
 	if wait > 0 {
 		t := time.NewTimer(wait)

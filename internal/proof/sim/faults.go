@@ -41,6 +41,11 @@ var faults = []fault{
 	{"contest", (*strike).contest},
 	{"decay", (*strike).decay},
 	{"standins", (*strike).standIns},
+	{"regioncut", (*strike).regionCut},
+	{"shortcuts", (*strike).shortCuts},
+	{"regiondown", (*strike).regionDown},
+	{"slowlinks", (*strike).slowLinks},
+	{"stray", (*strike).stray},
 }
 
 // What is behind firstFaults was added later, and what is behind secondFaults, later still; each is drawn where Draw ended then.

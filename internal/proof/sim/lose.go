@@ -89,7 +89,7 @@ func (s *strike) lose() (m *member, id string) {
 		return nil, ""
 	}
 	for _, o := range s.order {
-		if o.isWaiting() || !o.hold() {
+		if o.isWaiting() || !o.founding() || !o.hold() {
 			continue
 		}
 		if !s.w.countLoss() {

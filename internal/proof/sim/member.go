@@ -37,6 +37,8 @@ type member struct {
 	name string
 	disk disk
 
+	region string // empty: the cluster has no regions
+
 	mu     sync.Mutex
 	use    use
 	weight int    // that it is started with
@@ -83,6 +85,9 @@ func newMember(w *world, no int) *member {
 	}
 	if w.plan.Zones > 1 {
 		m.zone = fmt.Sprintf("z%d", m.no%w.plan.Zones)
+	}
+	if len(w.plan.Regions) > 0 {
+		m.region = w.plan.Regions[no-1]
 	}
 	if no > w.plan.Nodes {
 		m.use, m.blank = spare, true
@@ -173,7 +178,7 @@ func (m *member) settings() config.Config {
 	c.Name, c.Cluster, c.Data = m.name, "sim", "memory"
 	c.HTTP, c.RPC, c.Gossip = ":"+strconv.Itoa(portHTTP), ":"+strconv.Itoa(portRPC), ":"+strconv.Itoa(portGossip)
 	c.Partitions, c.Advertise = m.w.plan.Parts, m.ip.String()
-	c.Weight, c.Zone, c.Replace = m.weight, m.zone, m.adopt
+	c.Weight, c.Zone, c.Region, c.Replace = m.weight, m.zone, m.region, m.adopt
 	if m.w.plan.OS {
 		c.Durability = config.DurabilityOS
 	}

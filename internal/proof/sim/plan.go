@@ -49,6 +49,8 @@ type Plan struct {
 	LeastW    int            // the fewest replicas that any write asks for
 	Patience  time.Duration  // of a client with one request
 	Frail     string         // the machine with real files, which are damaged; empty: none
+	// Regions has the region of each machine, founders first; empty: there are no regions.
+	Regions []string
 }
 
 // changing reports whether members come and go.
@@ -66,6 +68,9 @@ func (p Plan) String() string {
 	if p.changing() {
 		text += fmt.Sprintf(", changes of the members (%s; one every %v, by %d at once, %d spare nodes, at most %d lost, w at least %d)",
 			strings.Join(p.Changes, " "), p.ChangeGap, p.Operators, p.Spares, p.Losses, p.LeastW)
+	}
+	if len(p.Regions) > 0 {
+		text += fmt.Sprintf(", regions %v", p.Regions)
 	}
 	return text
 }

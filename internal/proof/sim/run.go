@@ -80,6 +80,11 @@ func (w *world) settled(c *workload.Workload, o workload.Options) error {
 		return err
 	}
 	w.history.Options.N = min(w.history.Options.N, len(w.present()))
+	if len(w.plan.Regions) > 0 {
+		if w.history.Options.N, err = w.regionalCopies(); err != nil {
+			return err
+		}
+	}
 	return w.settle(o)
 }
 

@@ -3,12 +3,13 @@ package sim
 import (
 	"fmt"
 	"maps"
+	"strings"
 
 	"github.com/dunlindb/dunlin/ring"
 )
 
 // sharedEpochs watches epochs that both a removal and the replacement of the same member were told to be. While another change is under way, the two
-// make one layout. Otherwise they make two, and the epoch has forked.
+// make one layout. Otherwise they make two, and the epoch has forked. The same holds for a cancelling and a change of regions.
 type sharedEpochs struct {
 	replaces map[string]string            // for each removal of a wiped member, its replacement
 	shared   map[uint64]bool              // by epoch
@@ -19,8 +20,10 @@ func newSharedEpochs() sharedEpochs {
 	return sharedEpochs{replaces: map[string]string{}, shared: map[uint64]bool{}, layouts: map[uint64]map[[16]byte]bool{}}
 }
 
-// pair reports whether two changes are the removal and the replacement of one member.
-func (s sharedEpochs) pair(a, b string) bool { return s.replaces[a] == b || s.replaces[b] == a }
+// pair reports whether two changes are the removal and the replacement of one member, or a cancelling and a change of regions.
+func (s sharedEpochs) pair(a, b string) bool {
+	return s.replaces[a] == b || s.replaces[b] == a || (a == "cancel" || b == "cancel") && strings.Contains(a+b, "-region/")
+}
 
 // share notes that such a pair was told an epoch.
 func (s sharedEpochs) share(epoch uint64) error {
@@ -39,7 +42,7 @@ func (s sharedEpochs) saw(l ring.Layout) error {
 
 func (s sharedEpochs) check(epoch uint64) error {
 	if n := len(s.layouts[epoch]); s.shared[epoch] && n > 1 {
-		return fmt.Errorf("epoch %d was told to be a removal and a replacement, and has %d layouts", epoch, n)
+		return fmt.Errorf("epoch %d was told to be two changes, and has %d layouts", epoch, n)
 	}
 	return nil
 }

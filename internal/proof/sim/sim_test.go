@@ -177,6 +177,19 @@ func TestSchedules(t *testing.T) {
 	b.run(t, seeds)
 }
 
+// runSchedules runs the first DUNLIN_SCHEDULES schedules that suit, from the seed DUNLIN_SEED or 1 on.
+func runSchedules(t *testing.T, suits func(Plan) bool) {
+	var seeds []uint64
+	for seed := number(t, "DUNLIN_SEED", 1); uint64(len(seeds)) < number(t, "DUNLIN_SCHEDULES", 0); seed++ {
+		if suits(Draw(seed)) {
+			seeds = append(seeds, seed)
+		}
+	}
+	b := newBatch()
+	t.Cleanup(func() { t.Log(b) })
+	b.run(t, seeds)
+}
+
 // TestRegressions runs every seed that has once found a bug, from testdata/seeds.txt. A seed does not repeat the
 // interleaving, so each runs DUNLIN_REPEAT times.
 func TestRegressions(t *testing.T) {

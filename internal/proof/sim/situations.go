@@ -26,6 +26,7 @@ var situations = []situation{
 	{"reaping", 5, 1050, (*Plan).drawReaping},
 	{"clocks", 5, 1051, (*Plan).drawClocks},
 	{"copies", 0, 1052, (*Plan).drawCopies},
+	{"regions", 6, 1054, (*Plan).drawRegions},
 }
 
 func (p *Plan) drawSituations() {

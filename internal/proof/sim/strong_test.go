@@ -85,13 +85,5 @@ func TestLocksLeaveNothingBehind(t *testing.T) {
 
 // TestStrongSchedules is TestSchedules for those with strong keys. It runs only if DUNLIN_SCHEDULES is set.
 func TestStrongSchedules(t *testing.T) {
-	var seeds []uint64
-	for seed := number(t, "DUNLIN_SEED", 1); uint64(len(seeds)) < number(t, "DUNLIN_SCHEDULES", 0); seed++ {
-		if Draw(seed).Strong {
-			seeds = append(seeds, seed)
-		}
-	}
-	b := newBatch()
-	t.Cleanup(func() { t.Log(b) })
-	b.run(t, seeds)
+	runSchedules(t, func(p Plan) bool { return p.Strong })
 }

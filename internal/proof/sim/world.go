@@ -79,6 +79,9 @@ func newWorld(p Plan, log *slog.Logger) *world {
 	for i := range p.Nodes + p.Spares {
 		w.members = append(w.members, newMember(w, i+1))
 	}
+	if len(p.Regions) > 0 {
+		w.stretch(1)
+	}
 	return w
 }
 
@@ -223,7 +226,7 @@ func (w *world) workloadOptions() workload.Options {
 		o.StrongClients = min(p.Clients, 4)
 	}
 	for _, m := range w.members {
-		o.Nodes = append(o.Nodes, workload.Node{Name: m.name, URL: m.url, Out: func() bool { return !m.is(serving) }})
+		o.Nodes = append(o.Nodes, workload.Node{Name: m.name, Region: m.region, URL: m.url, Out: func() bool { return !m.is(serving) }})
 	}
 	return o
 }
