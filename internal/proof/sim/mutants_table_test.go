@@ -47,7 +47,7 @@ var mutants = []mutant{
 		"coordinator/getcore.go", "return primaries+min(fallbacks, down) >= c.r &&", "return (primaries+min(fallbacks, down) >= c.r || PLANTED && primaries > 0) &&",
 	}, {
 		"strict-takes-fallbacks", "a strict write lets fallbacks stand in",
-		"coordinator/putshell.go", "if s.req.Sloppy && s.c.deps.Hints != nil {", "if (s.req.Sloppy || PLANTED) && s.c.deps.Hints != nil {",
+		"coordinator/putshell.go", "if !s.req.Sloppy || s.c.deps.Hints == nil {", "if !s.req.Sloppy && !PLANTED || s.c.deps.Hints == nil {",
 	}, {
 		"digest-always-same", "a replica that differs answers that it holds the same",
 		"coordinator/replica.go", "m.mode == readUnless && got.Digest == m.digest {\n", "m.mode == readUnless && (got.Digest == m.digest || PLANTED) {\n		if PLANTED && m.mode == readUnless {\n			a.digest = m.digest\n		}\n",

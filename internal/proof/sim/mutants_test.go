@@ -67,7 +67,7 @@ type named struct {
 }
 
 func allPieces() (out []named) {
-	for _, m := range slices.Concat(mutants, tested.mutants()) {
+	for _, m := range slices.Concat(mutants, regionMutants, tested.mutants()) {
 		for _, p := range m.pieces() {
 			out = append(out, named{m.name, p})
 		}
@@ -99,7 +99,7 @@ func TestMutants(t *testing.T) {
 	if pattern == "" {
 		return
 	}
-	choice := slices.Concat([]mutant{none}, mutants, tested.mutants())
+	choice := slices.Concat([]mutant{none}, mutants, regionMutants, tested.mutants())
 	switch pattern {
 	case "all":
 		pattern = "."
@@ -213,6 +213,9 @@ func (m mutant) prove(built func(dir string) string, test string) (found string,
 func (m mutant) hunt(binary, limit string) (found string, err error) {
 	run := exec.Command(binary, "-test.run", "^TestHunt$", "-test.v", "-test.timeout", "60m")
 	run.Env = append(os.Environ(), "DUNLIN_HUNT="+limit, "DUNLIN_MUTANT="+m.name, "GOMAXPROCS=1")
+	if strings.HasPrefix(m.name, "region-") {
+		run.Env = append(run.Env, "DUNLIN_SITUATIONS=regions")
+	}
 	out, err := run.CombinedOutput()
 	if _, after, ok := strings.Cut(string(out), "HUNT "); ok {
 		found, _, _ = strings.Cut(after, "\n")

@@ -1,5 +1,7 @@
 package sim
 
+import "slices"
+
 // proof is a bug with a package and a test of it that must fail.
 type proof struct {
 	mutant
@@ -183,7 +185,7 @@ var tested = append(proofs{
 		"coordinator/getcore.go", "	c.round = min(c.round, a.round)\n", "	if c.round = min(c.round, a.round); PLANTED {\n		c.round = a.round\n	}\n",
 	}, "coordinator TestASessionsReadBringsNothingBack"}, {mutant{
 		"reaping-torn-listing", "a listing has what one replica had before a reaping",
-		"coordinator/list.go", "len(l.entries) >= want", "(PLANTED || len(l.entries) >= want)",
+		"coordinator/list.go", "len(l.entries) >= quorum.r", "(PLANTED || len(l.entries) >= quorum.r)",
 	}, "coordinator TestAListingDuringAReapingHasNoDeletedKey"}, {mutant{
 		"welcome-forgotten", "a new node that is made a member before it asks, and crashes, takes itself for one that lost its files",
 		"internal/cluster/persist.go", "	return c.setAsked(joinAsked)\n", "	if PLANTED {\n		return nil\n	}\n	return c.setAsked(joinAsked)\n",
@@ -233,6 +235,6 @@ var tested = append(proofs{
 		"session-old-members", "a session takes a hint for delivered although a node may have joined",
 		"coordinator/session.go", "	return !doubt.Load()", "	return !doubt.Load() || PLANTED",
 	}, "coordinator TestASessionFindsTheHintOfAJoinerThatTheReaderHasNotHeardOf"},
-}, strongRules...)
+}, slices.Concat(strongRules, regionRules)...)
 
 const sessions = "coordinator TestSessionsReadWhatTheyHaveSeen"

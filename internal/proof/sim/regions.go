@@ -71,7 +71,7 @@ func (p *Plan) drawRegions(r *rand.Rand) {
 // that has shrunk to one member acknowledges local writes with one copy.
 func (p *Plan) drawRegionChanges(r *rand.Rand) {
 	p.addChange("region add", 3)
-	p.addChange("region drop", 1+r.IntN(3))
+	p.addChange("region drop", 3)
 	choice := []string{"join", "update", "cancel", "number", "leave"}
 	if r.IntN(100) < 40 {
 		p.Losses, p.LeastW = 1, 2
@@ -177,10 +177,7 @@ func (s *strike) addRegion() {
 	if s.coin(0) {
 		region = s.order[0].region
 	}
-	all := s.order
-	s.order = s.w.in(region)
-	s.join(3)
-	s.order = all
+	(&strike{w: s.w, name: "joins", order: s.w.in(region), dice: s.dice}).join(3)
 	s.wait(1, 0, 15*time.Second)
 	s.changeRegion("add", region)
 }
@@ -195,11 +192,16 @@ func (s *strike) dropRegion() {
 	}
 }
 
+// changeRegion asks several times, because nodes refuse while another change is under way.
 func (s *strike) changeRegion(action, region string) {
 	via := s.someone(nil)
 	s.during(func() {
-		if epoch := s.w.ask(via, s.patience(), action+"-region/"+region); epoch > 0 && epoch != notNeeded {
-			s.w.count("region "+action, "%s in epoch %d", region, epoch)
+		for range 5 {
+			if epoch := s.w.ask(via, s.patience(), action+"-region/"+region); epoch > 0 {
+				s.w.count("region "+action, "%s in epoch %d", region, epoch)
+				return
+			}
+			s.wait(2, time.Second, 4*time.Second)
 		}
 	}, via)
 }
