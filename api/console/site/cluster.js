@@ -33,6 +33,9 @@ import { request } from './api.js';
  * @property {string} [started]
  * @property {Sample} [vitals]
  * @property {Transfers} [transfers]
+ * @property {number} [keys]
+ * @property {number} [data_bytes]
+ * @property {number} [rtt_ms]
  */
 /** @typedef {{epoch: number, n: number, partitions: number, members: {id: string}[], owners: number[][]}} Ring */
 
@@ -45,6 +48,8 @@ export const cluster = {
   node: '',
   /** The user may read the reports of the members. */
   whole: true,
+  /** @type {import('./pages/data.js').Replication | undefined} */
+  replication: undefined,
   /** @type {Member[]} */
   members: [],
   /** @type {Ring | null} */
@@ -72,6 +77,7 @@ export async function poll() {
     answer = await ask('cluster/members');
   }
   cluster.status = answer.status;
+  cluster.replication = answer.ok ? answer.json.replication : undefined;
   if (answer.ok) {
     Object.assign(cluster, { heard: Date.now(), node: answer.headers.get('Dunlin-Node'), members: answer.json.members });
     if (cluster.whole && answer.json.epoch && cluster.ring?.epoch !== answer.json.epoch) {

@@ -32,6 +32,8 @@ func TestConsole(t *testing.T) {
 	if names := b.text(".ring .name"); names != "n1|n2|n3" || strings.Contains(b.text("nav"), "Laboratory") {
 		t.Errorf("the ring shows %q, and the pages are %q", names, b.text("nav"))
 	}
+	b.await("#data", "All data is on all its replicas.")
+	b.await("#data tbody", "KiB")
 	b.look("nodes")
 
 	t.Run("buckets", func(t *testing.T) { bucketsAndKeys(&tab{t, b.ctx, n1}) })
@@ -51,6 +53,7 @@ func TestConsole(t *testing.T) {
 	call(t, "POST", lab+"/lab/nodes/n3/kill", "")
 	b.await("#verdict", "n3 does not answer since ")
 	b.await("#verdict", "; reads and writes go on.")
+	b.await("#data", "of 1,024 partitions: no answer from n3.")
 	b.look("nodes-outage")
 	call(t, "POST", n1+"/lab/nodes/n2/freeze", "") // a node of the laboratory passes that on
 	b.await("#verdict", "all keys lack a majority of their replicas.")

@@ -5,6 +5,7 @@ import { badge, card, command, h, put, refresh, table } from '../dom.js';
 import { bytes, clock, duration, number } from '../format.js';
 import { drawRing } from '../ring.js';
 import { isFull } from '../verdict.js';
+import { dataCard } from './data.js';
 
 /** @typedef {import('../cluster.js').Member} Member */
 /** @typedef {import('../cluster.js').Sample} Sample */
@@ -95,6 +96,7 @@ export async function nodesPage(main, _query, signal) {
     h('div', { class: 'stack' },
       card('Members', cluster.whole ? 'Requests for keys in the last ten seconds.' : 'Your token may not read the members’ reports.',
         members, command(curl(cluster.whole ? 'cluster/overview' : 'cluster/members'))),
+      cluster.whole && dataCard(signal),
       cluster.whole && card('The last hour', legend, history, command(curl(withQuery('cluster/history', { node: cluster.node })))))));
   follow(() => {
     refresh(ring, drawRing());
