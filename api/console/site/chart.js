@@ -20,11 +20,11 @@ function roundUp(value) {
 export const nodeName = (name) => h('span', { class: `node ${colour(name)}` }, name);
 
 /**
- * @param {{name: string, points: [number, number][]}[]} series  Unix milliseconds and values
- * @param {{from: number, to: number, step: number, unit: number, format: (value: number) => string}} axes
+ * @param {{name: string, kind?: string, points: [number, number][]}[]} series  Unix milliseconds and values; kind: the colour, if it is no node's
+ * @param {{from: number, to: number, step: number, unit: number, format: (value: number) => string, time?: (t: number) => string}} axes
  *   A line breaks where samples are missing. The top of the chart is a round number of units.
  */
-export function lines(series, { from, to, step, unit, format }) {
+export function lines(series, { from, to, step, unit, format, time = clock }) {
   const top = unit * roundUp(Math.max(0, ...series.flatMap((s) => s.points.map(([, v]) => v))) / unit);
   const path = (/** @type {[number, number][]} */ points) => points.map(([t, v], i) =>
     `${i && t - points[i - 1][0] < 2.5 * step ? 'L' : 'M'}${(100 * (t - from) / (to - from)).toFixed(2)} ${(100 - 100 * v / top).toFixed(2)}h0`).join('');
@@ -32,8 +32,8 @@ export function lines(series, { from, to, step, unit, format }) {
     h('span', { class: 'axis' }, format(top)),
     svg('svg', { viewBox: '0 0 100 100', preserveAspectRatio: 'none', 'aria-hidden': 'true' },
       svg('path', { d: 'M0 0H100M0 50H100M0 100H100', class: 'grid' }),
-      series.map((s) => svg('path', { d: path(s.points), class: `line ${colour(s.name)}` }, svg('title', {}, s.name)))),
-    h('span', { class: 'axis ends' }, h('span', {}, clock(from)), h('span', {}, clock(to))));
+      series.map((s) => svg('path', { d: path(s.points), class: `line ${s.kind ?? colour(s.name)}` }, svg('title', {}, s.name)))),
+    h('span', { class: 'axis ends' }, h('span', {}, time(from)), h('span', {}, time(to))));
 }
 
 /**

@@ -21,6 +21,7 @@ import { request } from './api.js';
  * @property {string} id
  * @property {string} name
  * @property {string} zone
+ * @property {string} [region]
  * @property {string} state
  * @property {boolean} alive
  * @property {number} partitions
@@ -38,6 +39,10 @@ import { request } from './api.js';
  * @property {number} [rtt_ms]
  */
 /** @typedef {{epoch: number, n: number, partitions: number, members: {id: string}[], owners: number[][]}} Ring */
+/**
+ * A region, as the answering node sees it. The own region has no lag, nor has one without copies, or one whose lag is unknown.
+ * @typedef {{name: string, copies: number, members: number, alive: number, lag_seconds?: number, lag_peer?: string}} Region
+ */
 
 export const cluster = {
   /** The status of the last answer; 0: none came; -1: nothing was asked yet. */
@@ -52,6 +57,10 @@ export const cluster = {
   replication: undefined,
   /** @type {Member[]} */
   members: [],
+  /** The region of the node that answers; empty in a cluster without regions. */
+  region: '',
+  /** @type {Region[]} */
+  regions: [],
   /** @type {Ring | null} */
   ring: null,
 };
@@ -80,6 +89,7 @@ export async function poll() {
   cluster.replication = answer.ok ? answer.json.replication : undefined;
   if (answer.ok) {
     Object.assign(cluster, { heard: Date.now(), node: answer.headers.get('Dunlin-Node'), members: answer.json.members });
+    Object.assign(cluster, { region: answer.json.region ?? '', regions: answer.json.regions ?? [] });
     if (cluster.whole && answer.json.epoch && cluster.ring?.epoch !== answer.json.epoch) {
       const ring = await ask('cluster/ring');
       cluster.ring = ring.ok ? ring.json : null;
@@ -90,6 +100,21 @@ export async function poll() {
 
 /** The nodes that own partitions, or are about to. */
 export const owners = () => cluster.members.filter((m) => ['member', 'joining', 'leaving'].includes(m.state));
+
+/** The members are in several regions. */
+export const regional = () => new Set(owners().map((m) => m.region)).size > 1;
+
+/**
+ * The region of a member.
+ * @param {string} name
+ */
+export const regionOf = (name) => cluster.members.find((m) => m.name === name)?.region ?? '';
+
+/**
+ * The members of the ring, as the cluster knows them now.
+ * @param {Ring} ring
+ */
+export const ringMembers = (ring) => ring.members.map(({ id }) => cluster.members.find((m) => m.id === id));
 
 /**
  * Gossip takes seconds to declare a node dead. A node that gives no report counts as silent before that.

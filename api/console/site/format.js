@@ -9,6 +9,18 @@ export const number = (n, digits = 0) => n.toLocaleString('en-US', { minimumFrac
 /** @param {number} ms */
 export const duration = (ms) => (ms >= 1000 ? `${number(ms / 1000, 1)}\u00a0s` : `${number(ms, ms < 10 ? 1 : 0)}\u00a0ms`);
 
+/**
+ * A longer time, in its two largest units.
+ * @param {number} seconds
+ */
+export function age(seconds) {
+  const s = Math.ceil(seconds);
+  if (s < 120) return `${s}\u00a0s`;
+  if (s < 3600) return `${Math.floor(s / 60)}\u00a0min ${s % 60}\u00a0s`;
+  const minutes = Math.ceil(s / 60);
+  return `${number(Math.floor(minutes / 60))}\u00a0h ${minutes % 60}\u00a0min`;
+}
+
 /** @param {number} share  from 0 to 1 */
 export const percent = (share) => `${number(100 * share, share > 0 && share < 0.1 ? 1 : 0)} %`;
 

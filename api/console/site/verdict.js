@@ -1,8 +1,9 @@
 // The one sentence on top of each page.
 
 import { root } from './api.js';
-import { cluster, owners, silent } from './cluster.js';
-import { clock, list, percent, quote } from './format.js';
+import { cluster, owners, regional, ringMembers, silent } from './cluster.js';
+import { age, clock, list, percent, quote } from './format.js';
+import { farRegions, lagsTooMuch } from './regions.js';
 
 /** @typedef {import('./cluster.js').Member} Member */
 /** @typedef {{tone: import('./dom.js').Tone, sentence: string, advice?: string, command?: string}} Verdict */
@@ -19,10 +20,37 @@ const names = (members) => list(members.map((m) => m.name));
  * The share of the partitions that have no majority of primaries among the other members.
  * @param {import('./cluster.js').Ring} ring
  * @param {Member[]} away
+ * @param {string} [region]  count only its primaries, if it has any
  */
-function withoutMajority(ring, away) {
-  const gone = ring.members.map(({ id }) => away.some((m) => m.id === id));
-  return ring.owners.filter((o) => 2 * o.filter((i) => !gone[i]).length <= o.length).length / ring.owners.length;
+function withoutMajority(ring, away, region) {
+  const members = ringMembers(ring);
+  const gone = members.map((m) => m && away.includes(m));
+  return ring.owners.filter((all) => {
+    const near = all.filter((i) => members[i]?.region === region);
+    const counted = near.length ? near : all;
+    return 2 * counted.filter((i) => !gone[i]).length <= counted.length;
+  }).length / ring.owners.length;
+}
+
+/**
+ * The regions of which no member answers, and the others.
+ * @param {Member[]} down
+ */
+function splitRegions(down) {
+  const all = regional() ? [...new Set(owners().map((m) => m.region ?? ''))].sort() : [];
+  const lost = all.filter((region) => owners().every((m) => m.region !== region || down.includes(m)));
+  return { lost, left: all.filter((region) => !lost.includes(region)) };
+}
+
+/**
+ * What to know about regions that do not answer.
+ * @param {string[]} lost
+ */
+function regionHelp(lost) {
+  const lags = farRegions().filter((r) => lost.includes(r.name)).map((r) => r.lag_seconds ?? Infinity);
+  const [they, lag] = [lost.length > 1 ? 'They' : 'It', Math.max(...lags)];
+  const lacks = `${they} may lack ${lag < Infinity ? `the writes of the last ${age(lag)}` : 'writes'}, and will catch up. `;
+  return { advice: `${lags.length ? lacks : ''}Check the links and the nodes:`, command: dunlin('status') };
 }
 
 /**
@@ -32,17 +60,22 @@ function withoutMajority(ring, away) {
  */
 function outage(down, unready) {
   const [since] = down.flatMap((m) => m.silent_since ?? []).sort();
-  const fact = `${names(down)} ${down.length > 1 ? 'do' : 'does'} not answer${since ? ` since ${clock(since)}` : ''}`;
-  const help = {
+  const { lost, left } = splitRegions(down);
+  const who = [...lost, ...down.filter((m) => !lost.includes(m.region ?? '')).map((m) => m.name)];
+  const fact = `${list(who)} ${who.length > 1 ? 'do' : 'does'} not answer${since ? ` since ${clock(since)}` : ''}`;
+  const help = lost.length ? regionHelp(lost) : {
     advice: `Start ${down.length > 1 ? 'them' : 'it'} again. If ${down[0].name} is lost for good, plan its removal:`,
     command: dunlin(`plan remove ${quote(down[0].name)}`),
   };
   if (!cluster.ring) return { tone: 'warn', sentence: `${fact}.`, ...help };
-  const share = withoutMajority(cluster.ring, [...down, ...unready]);
-  if (share > 0) return { tone: 'bad', sentence: `${fact}; ${share < 1 ? `${percent(share)} of the` : 'all'} keys lack a majority of their replicas.`, ...help };
+  for (const region of left.length ? left : [undefined]) {
+    const share = withoutMajority(cluster.ring, [...down, ...unready], region);
+    const keys = `${share < 1 ? `${percent(share)} of the` : 'all'} keys`;
+    if (share > 0) return { tone: 'bad', sentence: `${fact}; ${keys} lack a majority of their replicas${region ? ` in ${region}` : ''}.`, ...help };
+  }
   const full = owners().filter(isFull);
   if (full.length) return { tone: 'bad', sentence: `${fact}, and the disk of ${names(full)} is full.`, ...help };
-  return { tone: 'warn', sentence: `${fact}; reads and writes go on.`, ...help };
+  return { tone: 'warn', sentence: `${fact}; ${lost.length ? `local reads and writes go on in ${list(left)}` : 'reads and writes go on'}.`, ...help };
 }
 
 /** @param {Member} m */
@@ -84,11 +117,21 @@ export function verdict() {
   }
   if (unready.length) return { tone: 'warn', sentence: `${names(unready)} ${unready.length > 1 ? 'are' : 'is'} not ready: ${unready[0].reason}.`, command: status };
   if (degraded) return { tone: 'warn', sentence: `${degraded.name} reports: ${degraded.degraded?.[0]}.`, command: status };
+  const behind = farRegions().find(lagsTooMuch);
+  if (behind) {
+    return {
+      tone: 'warn', sentence: `${behind.name} may lack the writes of the last ${age(behind.lag_seconds ?? 0)}.`,
+      advice: behind.lag_peer && `${behind.lag_peer} is furthest behind. Check its disk and its links:`, command: status,
+    };
+  }
   const wrong = wrongClocks(all);
   if (wrong.length) return { tone: 'warn', sentence: `The clock of ${names(wrong)} differs from the others.`, advice: 'Run NTP on all machines. See by how much:', command: status };
   const answer = all.length > 1 ? `All ${all.length} members answer` : 'The only member answers';
   const moving = all.filter((m) => m.state !== 'member');
-  if (!moving.length && !all.some((m) => m.transfers?.changing)) return { tone: 'good', sentence: `${answer}.` };
+  if (!moving.length && !all.some((m) => m.transfers?.changing)) {
+    const unknown = farRegions().filter((r) => r.lag_seconds === undefined).map((r) => r.name);
+    return unknown.length ? { tone: 'plain', sentence: `${answer}; the lag of ${list(unknown)} is not known yet.` } : { tone: 'good', sentence: `${answer}.` };
+  }
   const change = moving.length ? `${moving[0].name} is ${moving[0].state}` : 'partitions are moving';
   return { tone: 'good', sentence: `${answer}; ${change}.`, advice: 'Follow the change:', command: dunlin('status --watch') };
 }

@@ -1,6 +1,6 @@
 import { curl, reason, request, withQuery } from '../api.js';
 import { nodeName } from '../chart.js';
-import { follow, owners } from '../cluster.js';
+import { cluster, follow, owners } from '../cluster.js';
 import { card, command, field, form, h, notice, put, refresh, select, table } from '../dom.js';
 import { bytes, count, duration, number, percent, quote } from '../format.js';
 import { drawRing } from '../ring.js';
@@ -8,6 +8,29 @@ import { dunlin } from '../verdict.js';
 
 /** @type {(a: {name: string}, b: {name: string}) => number} */
 const byName = (a, b) => a.name.localeCompare(b.name);
+
+/** @typedef {{action: string, node: string, region: string}} Change  A name that the action does not take is empty. */
+
+const ofRegion = (/** @type {string} */ action) => action.endsWith('-region');
+
+/**
+ * The form that chooses a change. It shows only the fields that the action takes.
+ * @param {Change} change
+ */
+function changeForm({ action, node, region }) {
+  const regions = cluster.regions.map((r) => r.name);
+  const actions = select({ id: 'action', input: () => fit() }, ['join', 'leave', 'remove', 'replace', ...(regions.length ? ['add-region', 'drop-region'] : [])], action);
+  const name = h('input', { id: 'node', required: true, list: 'names', value: node });
+  const place = select({ id: 'region' }, regions, region || cluster.region);
+  const fit = () => {
+    name.disabled = ofRegion(actions.value);
+    place.disabled = !ofRegion(actions.value) && actions.value !== 'join';
+  };
+  fit();
+  const valueOf = (/** @type {HTMLInputElement | HTMLSelectElement} */ control) => (control.disabled ? '' : control.value.trim());
+  return form(() => { location.hash = withQuery('#/changes', { action: actions.value, node: valueOf(name), region: valueOf(place) }); },
+    field('Change', actions), field('Node', name), regions.length > 0 && field('Region', place), h('button', { id: 'plan', class: 'primary' }, 'Plan'));
+}
 
 function progress() {
   const moving = owners().flatMap(({ name, transfers }) => (transfers?.changing ? { name, ...transfers } : []));
@@ -22,11 +45,11 @@ function progress() {
 
 /**
  * @param {any} plan  the answer of /cluster/plan
- * @param {string} action
- * @param {string} node
+ * @param {Change} change
  */
-function describe(plan, action, node) {
-  const run = action === 'join' ? `dunlin serve --name ${quote(node)} --seeds HOST:PORT` : dunlin(`${action} ${quote(node)}`);
+function describe(plan, { action, node, region }) {
+  let run = dunlin(ofRegion(action) ? `region ${action.split('-')[0]} ${quote(region)}` : `${action} ${quote(node)}`);
+  if (action === 'join') run = `dunlin serve --name ${quote(node)}${region && ` --region ${quote(region)}`} --seeds HOST:PORT`;
   return [
     notice('plain', `${percent(plan.moved / plan.slots)} of all replicas would be copied: about ${bytes(plan.bytes)}.`),
     plan.costs.map((/** @type {string} */ cost) => notice('warn', cost)),
@@ -38,22 +61,19 @@ function describe(plan, action, node) {
 
 /** @type {import('../app.js').Page} */
 export async function changesPage(main, query, signal) {
-  const [action, node] = [query.get('action') ?? 'join', query.get('node') ?? ''];
-  const actions = select({ id: 'action' }, ['join', 'leave', 'remove', 'replace'], action);
-  const name = h('input', { id: 'node', required: true, list: 'names', value: node });
+  const change = { action: query.get('action') ?? 'join', node: query.get('node') ?? '', region: query.get('region') ?? '' };
   const [ring, now, planned] = [h('div'), h('div'), h('div')];
   put(main, h('div', { class: 'split' },
     card('Under way', '', ring, now, command(curl('cluster/transfers'))),
     card('Plan a change', 'A plan shows what would move, and changes nothing.',
-      form(() => { location.hash = withQuery('#/changes', { action: actions.value, node: name.value.trim() }); },
-        field('Change', actions), field('Node', name), h('button', { id: 'plan', class: 'primary' }, 'Plan')),
+      changeForm(change),
       h('datalist', { id: 'names' }, owners().map((m) => h('option', { value: m.name }))), planned)));
   follow(() => {
     refresh(ring, drawRing());
     refresh(now, progress());
   }, signal);
-  if (!node) return;
-  const path = withQuery('cluster/plan', { action: actions.value, node });
+  if (!change.node && !change.region) return;
+  const path = withQuery('cluster/plan', change);
   const answer = await request(path, { signal });
-  put(planned, answer.ok ? describe(answer.json, actions.value, node) : notice('bad', reason(answer)), command(curl(path)));
+  put(planned, answer.ok ? describe(answer.json, change) : notice('bad', reason(answer)), command(curl(path)));
 }

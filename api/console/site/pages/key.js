@@ -1,6 +1,6 @@
 import { curl, reason, request, withQuery } from '../api.js';
 import { nodeName, timeline } from '../chart.js';
-import { follow } from '../cluster.js';
+import { follow, regional, regionOf } from '../cluster.js';
 import { badge, card, command, field, form, h, notice, put, refresh, select, table } from '../dom.js';
 import { bytes, clock, count } from '../format.js';
 import { drawRing } from '../ring.js';
@@ -45,18 +45,24 @@ function valueBox(v, keep) {
 
 /** @param {any} explained  the answer of /cluster/explain */
 function replicas(explained) {
-  const shown = explained.replicas.filter((/** @type {any} */ r) => r.role === 'primary' || r.hint?.found);
+  const shown = explained.replicas.filter((/** @type {any} */ r) => r.role === 'primary' || r.hint?.found)
+    .sort((/** @type {any} */ a, /** @type {any} */ b) => regionOf(a.node).localeCompare(regionOf(b.node)));
   const holding = (/** @type {any} */ r) => {
     const copy = r.role === 'primary' ? r.copy : r.hint;
     if (!copy) return [badge('bad', 'does not answer'), ''];
     if (!copy.found) return ['nothing', ''];
     return [copy.deleted ? 'a tombstone' : count(copy.siblings.length, 'value'), h('code', {}, copy.digest.slice(0, 8))];
   };
+  const region = (/** @type {number} */ i) => {
+    const name = regionOf(shown[i].node);
+    return regional() ? [(!i || name !== regionOf(shown[i - 1].node)) && h('b', {}, name)] : [];
+  };
   return {
     placement: { partition: explained.partition, replicas: shown },
     content: [
       explained.agree ? notice('good', 'All replicas agree.') : notice('warn', 'The replicas differ, or one does not answer. Reads and anti-entropy repair differences.'),
-      table(['Node', 'Role', 'Holds', 'Digest'], shown.map((/** @type {any} */ r) => [nodeName(r.node), r.role === 'primary' ? 'primary' : 'has a hint', ...holding(r)]))],
+      table([...(regional() ? ['Region'] : []), 'Node', 'Role', 'Holds', 'Digest'], shown.map((/** @type {any} */ r, /** @type {number} */ i) =>
+        [...region(i), nodeName(r.node), r.role === 'primary' ? 'primary' : 'has a hint', ...holding(r)]))],
   };
 }
 
@@ -88,7 +94,8 @@ async function showKey(parent, name, signal) {
   const properties = await request(`buckets/${name.split('/')[0]}`, { signal });
   if (!properties.ok) return put(parent, notice('bad', reason(properties)));
   const strong = kindOf(properties.json) === 'strong';
-  const quorum = !strong && select({ id: 'w' }, ['one', 'quorum', 'all'], 'quorum');
+  const words = regional() ? ['one', 'local', 'quorum', 'each', 'all'] : ['one', 'quorum', 'all'];
+  const quorum = !strong && select({ id: 'w' }, words, words[1]);
   const [ring, copies, values, outcome] = [h('div'), h('div'), h('div'), h('div', { id: 'outcome', 'aria-live': 'polite' })];
   /** @type {import('../ring.js').Placement | undefined} */
   let placement;

@@ -1,8 +1,9 @@
 import { curl, every, request, withQuery } from '../api.js';
 import { lines, nodeName } from '../chart.js';
-import { cluster, follow, owners, silent } from '../cluster.js';
+import { cluster, follow, owners, regional, silent } from '../cluster.js';
 import { badge, card, command, h, put, refresh, table } from '../dom.js';
 import { bytes, clock, duration, number } from '../format.js';
+import { regionTable } from '../regions.js';
 import { drawRing } from '../ring.js';
 import { isFull } from '../verdict.js';
 import { dataCard } from './data.js';
@@ -52,7 +53,7 @@ function memberTable(charted, changed) {
     const toggle = () => { if (!charted.delete(m.name)) charted.add(m.name); changed(); };
     return [
       h('label', { class: 'pick' }, h('input', { type: 'checkbox', id: `chart-${m.id}`, title: 'Show in the charts', checked: charted.has(m.name), change: toggle }),
-        nodeName(m.name), m.zone && h('small', {}, m.zone)),
+        nodeName(m.name), (m.region || m.zone) && h('small', {}, [m.region, m.zone].filter(Boolean).join(' · '))),
       state(m),
       ...(v ? [number(v.requests, 1), v.p99_ms ? marked(duration(v.p99_ms), v.p99_ms > 10 && v.p99_ms > 3 * usual) : '–',
         marked(number(v.errors, 1), v.errors > 0), bytes(v.disk_free), number(v.hints)] : Array(5).fill('–')),
@@ -80,6 +81,7 @@ function charts(histories) {
 export async function nodesPage(main, _query, signal) {
   const charted = new Set(owners().slice(0, CHARTED).map((m) => m.name));
   const [ring, members, legend, history] = [h('div', { class: 'centre' }), h('div', { class: 'members' }), h('span', { class: 'legend' }), h('div', { class: 'charts' })];
+  const regions = h('div', { id: 'regions' });
   /** @type {Map<string, {node: string, samples: Sample[]}>} The last hour of a node stays while the node is silent. */
   const known = new Map();
   const load = async () => {
@@ -92,14 +94,17 @@ export async function nodesPage(main, _query, signal) {
     refresh(history, charts(shown));
   };
   put(main, h('div', { class: 'split' },
-    card('Ring', 'An arc is a member, with the share of all keys that it holds. The inner band is the hash space.', ring, cluster.whole && command(curl('cluster/ring'))),
-    h('div', { class: 'stack' },
+    card('Ring', `An arc is a member, with the share of all keys that it holds. ${regional() ? 'Each region has an inner band, which' : 'The inner band'} is the hash space.`,
+      ring, cluster.whole && command(curl('cluster/ring'))),
+    h('div', { class: 'stack' }, regions,
       card('Members', cluster.whole ? 'Requests for keys in the last ten seconds.' : 'Your token may not read the members’ reports.',
         members, command(curl(cluster.whole ? 'cluster/overview' : 'cluster/members'))),
       cluster.whole && dataCard(signal),
       cluster.whole && card('The last hour', legend, history, command(curl(withQuery('cluster/history', { node: cluster.node })))))));
   follow(() => {
     refresh(ring, drawRing());
+    refresh(regions, cluster.regions.length > 0
+      && card('Regions', `A region holds every write of ${cluster.region} that is older than its lag. Up to 30 s is normal.`, regionTable()));
     refresh(members, memberTable(charted, load));
   }, signal);
   if (cluster.whole) await new Promise((loaded) => { every(STEP / 2, () => load().then(loaded), signal); });
