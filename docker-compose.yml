@@ -1,7 +1,7 @@
 # Three nodes on http://127.0.0.1:8001, 8002 and 8003, and as many that join as you like: "--scale joiner=2" behind "up -d".
 # With DUNLIN_PORT_PREFIX=900 in the environment the ports are 9001, 9002 and 9003.
 # Works with "docker compose up --build" and with docker-compose 1.29. "down" and "up" again keep the data of n1 to n3;
-# "down -v" deletes it. docker-compose.zones.yml has six nodes in three zones.
+# "down -v" deletes it. docker-compose.zones.yml has six nodes in three zones, docker-compose.regions.yml nine in three regions.
 x-node: &node
   # n1 builds it, once: three builds of one name would be three images, and Compose v2 would then recreate all
   # containers at the next "up". Never from a registry: a stranger could own the name there.

@@ -69,7 +69,7 @@ func composeIs(command []string, version string) error {
 
 // TestCompose runs the committed Dockerfile and compose file as a user would: up --build, healthy by the binary's own
 // check, data through every node, one container killed and back, down and up again with new addresses and the same
-// data. It uses the file's ports, 8001 to 8003, and then 18001 to 18003. Then docker-compose.zones.yml and docker-compose.secure.yml.
+// data. It uses the file's ports, 8001 to 8003, and then 18001 to 18003. Then the files for zones, regions and TLS.
 func TestCompose(t *testing.T) {
 	heavy(t)
 	need(t, "docker", dockerWorks())
@@ -84,6 +84,12 @@ func TestCompose(t *testing.T) {
 		t.Run(c.name+" zones", func(t *testing.T) {
 			need(t, "docker", composeIs(c.command, c.version))
 			c.zones(t, c.command)
+		})
+		t.Run(c.name+" regions", func(t *testing.T) {
+			need(t, "docker", composeIs(c.command, c.version))
+			if regions := newCompose(t, c.command, "docker-compose.regions.yml"); c.version == "2" { // the other only has to accept it
+				composeRegionsStory(t, regions)
+			}
 		})
 		t.Run(c.name+" secure", func(t *testing.T) {
 			need(t, "docker", composeIs(c.command, c.version))
