@@ -16,7 +16,8 @@ import (
 )
 
 type devCmd struct {
-	Nodes    int           `placeholder:"1..9" help:"How many nodes: at first 3, later as many as there are. With a higher number, nodes join."`
+	Nodes    int           `placeholder:"1..15" help:"How many nodes in all: at first 3 in each region, later as many as there are. With a higher number, nodes join."`
+	Regions  string        `placeholder:"A,B,…" help:"Put the nodes in 2 to 5 regions, e.g. nyc,london,tokyo. With --lab, the links between regions are slow."`
 	Dir      string        `default:".dunlin" placeholder:"DIR" help:"Where data and logs of the nodes go: DIR/n1, DIR/n1.log, …"`
 	Fresh    bool          `help:"Start over: delete what an earlier dev left in DIR, and nothing else."`
 	Lab      bool          `help:"Add a laboratory that delays, cuts, freezes and kills nodes, with guided steps. It listens on the port base itself."`
@@ -38,7 +39,7 @@ func (c *devCmd) Run(ctx context.Context, s *streams) error {
 	ctx, cancel := stopWithGoRun(ctx)
 	defer cancel()
 	return dev.Run(ctx, dev.Options{
-		Nodes: c.Nodes, Dir: c.Dir, Fresh: c.Fresh, Lab: c.Lab, PortBase: c.PortBase, LogLevel: c.LogLevel, Wait: c.Wait,
+		Nodes: c.Nodes, Regions: c.Regions, Dir: c.Dir, Fresh: c.Fresh, Lab: c.Lab, PortBase: c.PortBase, LogLevel: c.LogLevel, Wait: c.Wait,
 		TrustedOrigins: c.TrustedOrigins,
 
 		Commands: s.in,
@@ -49,12 +50,33 @@ func (c *devCmd) Run(ctx context.Context, s *streams) error {
 
 // welcome prints the nodes and lines to paste.
 func (c *devCmd) welcome(w io.Writer, nodes []fleet.Node) {
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(tw, "\nNODE\tURL\tPID\tDATA")
+	first, last := nodes[0], nodes[len(nodes)-1]
+	// A column of empty cells, ended by vertical tabs, is left out.
+	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.DiscardEmptyColumns)
+	heading, examples := "", replicaExamples
+	if first.Region != "" {
+		heading, examples = "REGION", regionExamples
+	}
+	fmt.Fprintf(tw, "\nNODE\v%s\vURL\vPID\vDATA\n", heading)
 	for _, n := range nodes {
-		fmt.Fprintf(tw, "%s\t%s\t%d\t%s\n", n.Name, n.URL(""), n.PID(), n.Data)
+		fmt.Fprintf(tw, "%s\v%s\v%s\v%d\v%s\n", n.Name, n.Region, n.URL(""), n.PID(), n.Data)
 	}
 	_ = tw.Flush()
+	examples(w, nodes)
+	fmt.Fprintf(w, "  curl '%s/cluster/members'\n", first.URL(""))
+	if len(nodes) > 1 {
+		fmt.Fprintf(w, "\nkill -9 %d ends %s as a crash would; typing %s and Enter here starts it again.", last.PID(), last.Name, last.Name)
+	}
+	if c.Lab {
+		fmt.Fprintf(w, "\nThe console and the laboratory: http://%s/console/#/lab", dev.LabAddress(c.PortBase))
+	} else {
+		fmt.Fprintf(w, "\nThe console: %s", first.URL("/console/"))
+	}
+	fmt.Fprintf(w, "\nCtrl-C stops all.\n")
+}
+
+// replicaExamples prints requests for a cluster without regions.
+func replicaExamples(w io.Writer, nodes []fleet.Node) {
 	first, last := nodes[0], nodes[len(nodes)-1]
 	two, all := min(2, len(nodes)), min(3, len(nodes))
 	fmt.Fprintf(w, "\nWrite on one node, read on another; w and r are how many replicas to wait for:\n\n")
@@ -64,16 +86,21 @@ func (c *devCmd) welcome(w io.Writer, nodes []fleet.Node) {
 	if two > 1 {
 		fmt.Fprintf(w, "  curl -i '%s/kv/demo/greeting?r=2'\n", nodes[1].URL(""))
 	}
-	fmt.Fprintf(w, "  curl '%s/cluster/members'\n", first.URL(""))
-	if two > 1 {
-		fmt.Fprintf(w, "\nkill -9 %d ends %s as a crash would; typing %s and Enter here starts it again.", last.PID(), last.Name, last.Name)
+}
+
+// regionExamples prints requests for a cluster with regions.
+func regionExamples(w io.Writer, nodes []fleet.Node) {
+	here := nodes[0]
+	there := here
+	for _, n := range nodes {
+		if n.Region != here.Region {
+			there = n
+		}
 	}
-	if c.Lab {
-		fmt.Fprintf(w, "\nThe console and the laboratory: http://%s/console/#/lab", dev.LabAddress(c.PortBase))
-	} else {
-		fmt.Fprintf(w, "\nThe console: %s", first.URL("/console/"))
-	}
-	fmt.Fprintf(w, "\nCtrl-C stops all.\n")
+	fmt.Fprintf(w, "\nA request waits only for its own region. With w=each, a write in %s also waits for the others, so %s has it:\n\n", here.Region, there.Region)
+	fmt.Fprintf(w, "  curl -i -X PUT -d 'hello' '%s/kv/demo/note'\n", here.URL(""))
+	fmt.Fprintf(w, "  curl -i -X PUT -d 'hello' '%s/kv/demo/greeting?w=each'\n", here.URL(""))
+	fmt.Fprintf(w, "  curl -i '%s/kv/demo/greeting'\n", there.URL(""))
 }
 
 // stopWithGoRun ends the context when "go run" dies, which does not hand on

@@ -23,7 +23,8 @@ import (
 
 // Options describe a cluster. Errors name them by the flags of dunlin dev.
 type Options struct {
-	Nodes    int           // 0: as many as Dir has, or 3
+	Nodes    int           // 0: as many as Dir has, or 3 in each region
+	Regions  string        // a comma list; empty: those that Dir has
 	Dir      string        // for the data and logs of the nodes
 	Fresh    bool          // delete the cluster that is in Dir
 	PortBase int           // node i uses this port + i, + 100 + i and + 200 + i
@@ -39,7 +40,7 @@ type Options struct {
 }
 
 const (
-	maxNodes     = 9
+	maxNodes     = maxRegions * defaultNodes
 	defaultNodes = 3
 	maxPortBase  = 65535 - 2*100 - maxNodes
 	stopTime     = 15 * time.Second // until a node that does not stop is killed
@@ -69,18 +70,22 @@ func Run(ctx context.Context, c Options) error {
 	if c.PortBase < 1 || c.PortBase > maxPortBase {
 		return fmt.Errorf("--port-base: %d is out of range; use 1..%d", c.PortBase, maxPortBase)
 	}
+	regions, err := parseRegions(c.Regions)
+	if err != nil {
+		return err
+	}
 	dir, err := filepath.Abs(c.Dir)
 	if err != nil {
 		return fmt.Errorf("--dir: %w", err)
 	}
-	lock, err := openDir(dir, c.Nodes, c.Fresh)
+	lock, err := openDir(dir, c.Nodes, regions, c.Fresh)
 	if err != nil {
 		return err
 	}
 	defer lock.close()
 	f := &flock{opt: c, dir: dir, ended: make(chan ending, maxNodes), ready: make(chan string, maxNodes)}
-	for i := 1; i <= lock.mark.Nodes; i++ {
-		f.nodes = append(f.nodes, newNode(i, c.PortBase, dir))
+	for i, region := range lock.mark.nodeRegions() {
+		f.nodes = append(f.nodes, newNode(i+1, c.PortBase, dir, region))
 	}
 	if err := f.waitForPorts(ctx, lock.unclean); err != nil {
 		return err
@@ -169,7 +174,11 @@ func (f *flock) waitReady(ctx context.Context) error {
 		}
 		if time.Since(reported) > waitingPause {
 			reported = time.Now()
-			f.opt.Event("waiting for " + strings.Join(missing, ", "))
+			if len(missing) > defaultNodes { // each reason may name all other nodes
+				f.eventf("waiting for %s and %d more nodes", missing[0], len(missing)-1)
+			} else {
+				f.opt.Event("waiting for " + strings.Join(missing, ", "))
+			}
 		}
 		select {
 		case e := <-f.ended:

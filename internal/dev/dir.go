@@ -19,9 +19,10 @@ const (
 
 // marker is the content of the marker file.
 type marker struct {
-	Format   int `json:"format"`
-	Nodes    int `json:"nodes"`
-	Founders int `json:"founders,omitempty"` // how many nodes founded the cluster; 0: all
+	Format   int      `json:"format"`
+	Nodes    int      `json:"nodes"`
+	Founders int      `json:"founders,omitempty"` // how many nodes founded the cluster; 0: all
+	Regions  []string `json:"regions,omitempty"`  // in the order of --regions
 }
 
 // directory is the directory of a dev cluster, locked against a second dev.
@@ -32,9 +33,9 @@ type directory struct {
 	unclean bool // the previous run was killed
 }
 
-// openDir creates dir if needed and locks it. If nodes is 0, the cluster keeps its size. It refuses a directory that
-// this package did not make, and deletes nothing.
-func openDir(dir string, nodes int, fresh bool) (*directory, error) {
+// openDir creates dir if needed and locks it. The cluster keeps its size if nodes is 0, and its regions if those are nil.
+// It refuses a directory that this package did not make, and deletes nothing.
+func openDir(dir string, nodes int, regions []string, fresh bool) (*directory, error) {
 	if err := checkDir(dir); err != nil {
 		return nil, err
 	}
@@ -53,7 +54,7 @@ func openDir(dir string, nodes int, fresh bool) (*directory, error) {
 		return nil, fmt.Errorf("--dir: a dunlin dev (pid %s) runs in %s; stop it, or give another --dir and --port-base", cmp.Or(pid, "-"), dir)
 	}
 	d := &directory{path: dir, lock: lock, unclean: pid != ""}
-	if err := d.claim(nodes, fresh); err != nil {
+	if err := d.claim(nodes, regions, fresh); err != nil {
 		_ = lock.Close()
 		return nil, err
 	}
@@ -82,10 +83,11 @@ func checkDir(dir string) error {
 	return nil
 }
 
-// claim checks that the cluster in the directory can have so many nodes, and writes the pid. The caller holds the lock.
-func (d *directory) claim(nodes int, fresh bool) error {
-	first := cmp.Or(nodes, defaultNodes)
-	d.mark = marker{Format: 1, Nodes: first, Founders: first}
+// claim checks that the cluster in the directory can have these nodes and regions, and writes the pid. The caller holds the lock.
+func (d *directory) claim(nodes int, regions []string, fresh bool) (err error) {
+	if d.mark, err = newMarker(nodes, regions); err != nil {
+		return err
+	}
 	text, err := os.ReadFile(filepath.Join(d.path, markerFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return d.writePid()
@@ -100,11 +102,14 @@ func (d *directory) claim(nodes int, fresh bool) error {
 	if fresh {
 		return d.writePid()
 	}
+	if err := mark.checkRegions(d.path, regions); err != nil {
+		return err
+	}
 	nodes = cmp.Or(nodes, mark.Nodes)
 	if nodes < mark.Nodes {
 		return fmt.Errorf("--nodes: the cluster in %s has %d nodes, and none of them leaves by this; use --nodes %d or more, or --fresh to start over (deletes its data)", d.path, mark.Nodes, mark.Nodes)
 	}
-	d.mark = marker{Format: 1, Nodes: nodes, Founders: cmp.Or(mark.Founders, mark.Nodes)}
+	d.mark = marker{Format: 1, Nodes: nodes, Founders: cmp.Or(mark.Founders, mark.Nodes), Regions: mark.Regions}
 	return d.writePid()
 }
 

@@ -3,6 +3,7 @@ package dev
 import (
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 )
@@ -17,7 +18,7 @@ func TestForeignDirectoriesAreRefused(t *testing.T) {
 		dir:                      "was not made by dunlin dev",
 		filepath.Join(mine, "x"): "--dir:",
 	} {
-		if _, err := openDir(where, 0, true); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := openDir(where, 0, nil, true); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", where, err)
 		}
 	}
@@ -32,15 +33,15 @@ func TestAClusterGrowsAndKeepsItsFounders(t *testing.T) {
 		nodes int
 		fresh bool
 		want  marker
-	}{{0, false, marker{1, 3, 3}}, {5, false, marker{1, 5, 3}}, {0, false, marker{1, 5, 3}}, {2, true, marker{1, 2, 2}}} {
-		d, err := openDir(dir, step.nodes, step.fresh)
+	}{{0, false, marker{1, 3, 3, nil}}, {5, false, marker{1, 5, 3, nil}}, {0, false, marker{1, 5, 3, nil}}, {2, true, marker{1, 2, 2, nil}}} {
+		d, err := openDir(dir, step.nodes, nil, step.fresh)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := d.found(step.fresh); err != nil || d.mark != step.want || d.unclean {
+		if err := d.found(step.fresh); err != nil || !reflect.DeepEqual(d.mark, step.want) || d.unclean {
 			t.Errorf("%+v: %+v, %v", step, d, err)
 		}
-		if _, err := openDir(dir, 0, false); err == nil {
+		if _, err := openDir(dir, 0, nil, false); err == nil {
 			t.Error("the directory was opened twice")
 		}
 		d.close()

@@ -18,11 +18,11 @@ import (
 // node is one node of the cluster. Only the goroutine of Run starts and stops it.
 type node struct{ fleet.Node }
 
-func newNode(i, base int, dir string) *node {
+func newNode(i, base int, dir, region string) *node {
 	at := func(offset int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(base+offset+i)) }
 	name := "n" + strconv.Itoa(i)
 	return &node{fleet.Node{
-		Name: name, Data: filepath.Join(dir, name), Log: filepath.Join(dir, name+".log"),
+		Name: name, Region: region, Data: filepath.Join(dir, name), Log: filepath.Join(dir, name+".log"),
 		HTTP: at(0), RPC: at(100), Gossip: at(200),
 	}}
 }

@@ -15,6 +15,7 @@ import (
 type Node struct {
 	Name, Data, Log   string // Data and Log are paths. Log is where the processes write what they print; it only grows
 	HTTP, RPC, Gossip string // addresses to listen on, host:port
+	Region            string // empty: none
 	Program           string // path
 	Args, Env         []string
 	Files             []*os.File // that the process inherits, from descriptor 3 on
@@ -32,6 +33,9 @@ func (n *Node) URL(path string) string { return "http://" + n.HTTP + path }
 // Serve are the arguments that make the program a node of a fleet, which stops when its stdin does: see Start.
 // The others are reached by advertise and the seeds, such as n1@127.0.0.1:8200.
 func (n *Node) Serve(advertise string, seeds []string, more ...string) []string {
+	if n.Region != "" {
+		more = append([]string{"--region=" + n.Region}, more...)
+	}
 	return append([]string{
 		"serve", "--stop-with-stdin", "--name", n.Name, "--data", n.Data,
 		"--http", n.HTTP, "--rpc", n.RPC, "--gossip", n.Gossip, "--advertise", advertise, "--seeds", strings.Join(seeds, ","),

@@ -67,10 +67,11 @@ type Lab struct {
 
 // New returns the laboratory of the nodes. start starts a stopped node by Launch.
 func New(nodes []fleet.Node, start func(name string) error) *Lab {
-	l := &Lab{start: start, ways: map[route]links.Way{}}
+	l := &Lab{start: start}
 	for _, n := range nodes {
 		l.members = append(l.members, &member{Node: n})
 	}
+	l.ways = distances(l.members)
 	return l
 }
 
@@ -126,14 +127,21 @@ func (l *Lab) member(name string) (*member, error) {
 	return nil, fmt.Errorf("no node is named %.40q; there are n1 to n%d", name, len(l.members))
 }
 
-// named finds the nodes of a comma list. mu is held.
+// named finds the nodes of a comma list of nodes and regions. mu is held.
 func (l *Lab) named(list string) (out []*member, err error) {
 	for name := range strings.SplitSeq(list, ",") {
-		m, err := l.member(strings.TrimSpace(name))
-		if err != nil {
+		name = strings.TrimSpace(name)
+		m, err := l.member(name)
+		switch region := l.inRegion(name); {
+		case err == nil:
+			out = append(out, m)
+		case len(region) > 0:
+			out = append(out, region...)
+		case l.members[0].Region != "":
+			return nil, fmt.Errorf("%w, and the regions %s", err, strings.Join(regionsOf(l.members), ", "))
+		default:
 			return nil, err
 		}
-		out = append(out, m)
 	}
 	return out, nil
 }
@@ -213,11 +221,11 @@ func (l *Lab) heal() {
 	l.spread()
 }
 
-// reset ends all faults, and starts the nodes that are stopped.
+// reset ends all faults, and starts the nodes that are stopped. The delays between regions are as at first.
 func (l *Lab) reset() (err error) {
 	l.Thaw()
 	l.mu.Lock()
-	clear(l.ways)
+	l.ways = distances(l.members)
 	l.spread()
 	l.mu.Unlock()
 	for _, n := range l.state().Nodes {
@@ -267,9 +275,10 @@ type stateJSON struct {
 }
 
 type nodeJSON struct {
-	Name  string `json:"name"`
-	URL   string `json:"url"`
-	State string `json:"state"`
+	Name   string `json:"name"`
+	Region string `json:"region,omitempty"`
+	URL    string `json:"url"`
+	State  string `json:"state"`
 }
 
 type linkJSON struct {
@@ -284,7 +293,7 @@ func (l *Lab) state() stateJSON {
 	defer l.mu.Unlock()
 	s := stateJSON{Links: []linkJSON{}}
 	for _, m := range l.members {
-		s.Nodes = append(s.Nodes, nodeJSON{m.Name, m.URL(""), m.state()})
+		s.Nodes = append(s.Nodes, nodeJSON{m.Name, m.Region, m.URL(""), m.state()})
 		for _, peer := range l.members {
 			if way := l.ways[route{m, peer}]; way != (links.Way{}) {
 				s.Links = append(s.Links, linkJSON{m.Name, peer.Name, float64(way.Delay) / float64(time.Millisecond), way.Cut})

@@ -33,14 +33,14 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// freeBase returns a port base whose ports are free for up to four nodes. It is below the ports that the kernel gives out.
+// freeBase returns a port base whose ports are free for up to nine nodes. It is below the ports that the kernel gives out.
 func freeBase(t *testing.T) int {
 	t.Helper()
 next:
 	for range 100 {
 		base := 10000 + 10*rand.IntN(900)
-		for i := range 15 {
-			l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", base+i/5*100+i%5))
+		for i := range 30 {
+			l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", base+i/10*100+i%10))
 			if err != nil {
 				continue next
 			}
@@ -69,11 +69,12 @@ func run(t *testing.T, env []string, args ...string) {
 	})
 }
 
-// startLab starts dev --lab, and returns the URL of the laboratory and those of n1 to n3.
-func startLab(t *testing.T) (urls [4]string) {
+// startLab starts dev --lab, and returns the URL of the laboratory and those of its nodes.
+func startLab(t *testing.T, regions ...string) (urls []string) {
 	t.Helper()
 	base := freeBase(t)
-	run(t, nil, "dev", "--lab", "--dir", t.TempDir(), "--port-base", fmt.Sprint(base))
+	run(t, nil, "dev", "--lab", "--dir", t.TempDir(), "--port-base", fmt.Sprint(base), "--wait", "2m", "--regions="+strings.Join(regions, ","))
+	urls = make([]string, 1+3*max(len(regions), 1))
 	for i := range urls {
 		urls[i] = fmt.Sprint("http://127.0.0.1:", base+i)
 		awaitReady(t, urls[i])

@@ -51,7 +51,7 @@ function describe(plan, { action, node, region }) {
   let run = dunlin(ofRegion(action) ? `region ${action.split('-')[0]} ${quote(region)}` : `${action} ${quote(node)}`);
   if (action === 'join') run = `dunlin serve --name ${quote(node)}${region && ` --region ${quote(region)}`} --seeds HOST:PORT`;
   return [
-    notice('plain', `${percent(plan.moved / plan.slots)} of all replicas would be copied: about ${bytes(plan.bytes)}.`),
+    notice('plain', `${percent(plan.moved / plan.slots)} of all replicas would be copied${plan.size_unknown ? '' : `: about ${bytes(plan.bytes)}`}.`),
     plan.costs.map((/** @type {string} */ cost) => notice('warn', cost)),
     plan.partitions_at_risk.length > 0 && notice('bad', `${count(plan.partitions_at_risk.length, 'partition')} could lose acknowledged writes.`),
     table(['Node', 'Partitions now#', 'Afterwards#', 'Gains#', 'Loses#'], plan.nodes.sort(byName).map((/** @type {any} */ n) =>

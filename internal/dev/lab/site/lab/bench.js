@@ -2,7 +2,7 @@
 
 import { curl, reason, request, root, sleep } from '../api.js';
 
-/** @typedef {{name: string, url: string, state: 'running' | 'frozen' | 'stopped'}} LabNode */
+/** @typedef {{name: string, region?: string, url: string, state: 'running' | 'frozen' | 'stopped'}} LabNode */
 /** @typedef {{from: string, to: string, delay_ms: number, cut: boolean}} LabLink */
 /** @typedef {import('../api.js').Options} Options */
 
@@ -18,6 +18,10 @@ export const lab = Object.assign(new EventTarget(), {
   links: [],
 });
 
+/** The regions in the order of --regions, each with its nodes. A laboratory without regions has none. */
+export const regions = () => [...new Set(lab.nodes.flatMap((n) => n.region ?? []))]
+  .map((name) => ({ name, nodes: lab.nodes.filter((n) => n.region === name) }));
+
 /**
  * Calls a route of the laboratory, and keeps the state that it answers with.
  * @param {string} path  below /lab/; the empty one changes nothing
@@ -32,7 +36,7 @@ export async function control(path) {
 export class Run {
   /**
    * @param {AbortSignal} signal
-   * @param {(text: string) => void} say  shows what the run does now
+   * @param {(text: string, ...found: import('../dom.js').Child[]) => void} say  shows what the run does now, and what it has found so far
    */
   constructor(signal, say) {
     this.signal = signal;
@@ -92,9 +96,9 @@ export class Run {
     return this.must(...args);
   }
 
-  /** Waits until each node reaches both others. */
+  /** Waits until each node reaches all others. */
   async connected() {
-    await Promise.all(NODES.map((node) => this.insist(node, `kv/lab/connected?w=all&replace=true&timeout=2s`, { method: 'PUT', body: node })));
+    await Promise.all(lab.nodes.map(({ name }) => this.insist(name, `kv/lab/connected-${name}?w=all&replace=true&timeout=2s`, { method: 'PUT', body: name })));
   }
 
   /** Puts the nodes in three cities. */
@@ -114,7 +118,7 @@ export class Run {
     const options = { method: 'PUT', body: JSON.stringify(properties), headers: { 'Content-Type': 'application/json' } };
     this.lines.push(curl(`buckets/${name}`, options, lab.nodes[0].url));
     await this.insist('n1', `buckets/${name}`, options);
-    await Promise.all(NODES.map((node) => this.insist(node, `kv/${name}?limit=1`)));
+    await Promise.all(lab.nodes.map((node) => this.insist(node.name, `kv/${name}?limit=1`)));
   }
 }
 

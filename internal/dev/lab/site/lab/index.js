@@ -3,13 +3,20 @@
 import { curl, every } from '../api.js';
 import { card, command, h, notice, put, refresh } from '../dom.js';
 import { agreement } from './agreement.js';
-import { control, lab, NODES, Run } from './bench.js';
+import { control, lab, NODES, regions, Run } from './bench.js';
 import { crash, split } from './faults.js';
 import { drawButtons, drawMap } from './map.js';
 import { quorums, stale } from './reads.js';
+import { local, twoCities } from './regions.js';
 import { copies, distance } from './writes.js';
 
-const STEPS = [copies, distance, stale, quorums, split, crash, agreement];
+/** The steps of this laboratory. Those about replicas need three nodes, and those about regions need regions. */
+const steps = () => (regions().length ? [local, twoCities] : [copies, distance, stale, quorums, split, crash, agreement]);
+
+/** Names the other kind of laboratory, after the last step. */
+const otherLab = () => h('div', { class: 'other' },
+  h('p', { class: 'note' }, `${regions().length ? 'A laboratory of three nodes has steps about replicas and quorums' : 'A laboratory with regions has more steps'}. Stop this one, and run:`),
+  command(`dunlin dev --lab ${regions().length ? '--dir .dunlin-three' : '--regions nyc,london,tokyo --dir .dunlin-regions'}`));
 
 const styles = h('link', { rel: 'stylesheet', href: 'lab/lab.css' });
 const styled = new Promise((loaded) => { styles.onload = loaded; });
@@ -30,9 +37,8 @@ let previous = Promise.resolve();
 async function perform(step, result, left) {
   const ended = new AbortController(); // stops the other clients of a step when one has failed
   left.addEventListener('abort', () => ended.abort(), { signal: ended.signal });
-  const progress = h('p', { class: 'progress' }, 'Waiting until all nodes reach each other…');
-  const run = new Run(ended.signal, (text) => { progress.textContent = text; });
-  put(result, progress);
+  const run = new Run(ended.signal, (text, ...found) => put(result, h('p', { class: 'progress' }, text), ...found));
+  run.say('Waiting until all nodes reach each other…');
   try {
     await control('reset');
     await run.connected();
@@ -61,20 +67,21 @@ function stepCard(step, signal) {
     result.dataset.done = step.name;
   };
   const button = h('button', { id: 'run', class: 'primary', click: start }, step.action);
-  const next = STEPS[STEPS.indexOf(step) + 1];
+  const number = steps().indexOf(step) + 1;
+  const next = steps()[number];
   return h('section', { class: 'card step' },
-    h('p', { class: 'eyebrow' }, `Step ${STEPS.indexOf(step) + 1} · ${step.title}`),
+    h('p', { class: 'eyebrow' }, `Step ${number} · ${step.title}`),
     h('h2', {}, step.question), h('p', { class: 'lead' }, step.text),
-    lab.nodes.length === NODES.length
+    lab.nodes.length === NODES.length || regions().length
       ? h('div', { class: 'controls' }, controls, button)
       : notice('warn', 'The steps need exactly three nodes. Start dunlin dev --lab --nodes 3 with another --dir.'),
-    result, next && h('a', { class: 'next', href: `#/lab?step=${next.name}` }, `Next: ${next.title} →`));
+    result, next ? h('a', { class: 'next', href: `#/lab?step=${next.name}` }, `Next: ${next.title} →`) : otherLab());
 }
 
 /** @type {import('../app.js').Page} */
 export async function labPage(main, query, signal) {
   await Promise.all([styled, control('')]);
-  const step = STEPS.find((s) => s.name === query.get('step')) ?? STEPS[0];
+  const step = steps().find((s) => s.name === query.get('step')) ?? steps()[0];
   const [map, buttons, last] = [h('div'), h('div', { class: 'buttons' }), h('div')];
   const action = (/** @type {string} */ path) => () =>
     control(path).then(() => put(last, command(curl(`lab/${path}`, { method: 'POST' }))), (error) => put(last, failure(error)));
@@ -84,7 +91,7 @@ export async function labPage(main, query, signal) {
   };
   put(last, command(curl('lab/')));
   put(main,
-    h('nav', { class: 'steps', 'aria-label': 'Steps' }, STEPS.map((s, i) =>
+    h('nav', { class: 'steps', 'aria-label': 'Steps' }, steps().map((s, i) =>
       h('a', { id: `step-${s.name}`, 'aria-label': s.title, href: `#/lab?step=${s.name}`, 'aria-current': s === step && 'step' }, h('b', {}, i + 1), h('span', {}, s.title)))),
     h('div', { class: 'bench' }, stepCard(step, signal),
       card('Your cluster', 'These are real processes. Disturb them, and watch the sentence on top.', map, buttons, last)));
