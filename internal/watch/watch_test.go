@@ -30,6 +30,7 @@ type world struct {
 	primaries []*Service
 	asked     *Service
 	older     atomic.Bool // no node knows the endpoints
+	rumours   atomic.Bool // gossip holds all nodes for dead
 	current   atomic.Int64
 	reads     atomic.Int64
 }
@@ -49,13 +50,14 @@ func (l link) CallAsync(to ring.NodeID, endpoint string, body []byte, _ time.Dur
 	return func() {}
 }
 
-func inWorld(t *testing.T, test func(*testing.T, *world)) {
+func inWorld(t *testing.T, test func(*testing.T, *world)) { inWorldOf(t, fourNodes(t), test) }
+
+func inWorldOf(t *testing.T, e *ring.Epochs, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
-		e := fourNodes(t)
 		w := &world{t: t, nodes: map[ring.NodeID]*Service{}}
 		for _, m := range e.Members() {
 			s, err := New(Deps{
-				Self: m.ID, Peers: link{w, m.ID}, Epochs: func() *ring.Epochs { return e }, Alive: func(ring.NodeID) bool { return true },
+				Self: m.ID, Peers: link{w, m.ID}, Epochs: func() *ring.Epochs { return e }, Alive: func(ring.NodeID) bool { return !w.rumours.Load() },
 				MaxWaiters: 100, Registry: prometheus.NewRegistry(),
 			})
 			if err != nil {
@@ -72,8 +74,8 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 	})
 }
 
-func fourNodes(t *testing.T) *ring.Epochs {
-	l := ring.Layout{Epoch: 1, Cluster: "c", ClusterID: [16]byte{1}, Partitions: 64, N: 3}
+func fourNodes(t *testing.T, more ...ring.Member) *ring.Epochs {
+	l := ring.Layout{Epoch: 1, Cluster: "c", ClusterID: [16]byte{1}, Partitions: 64, N: 3, Members: more}
 	for i := range 4 {
 		l.Members = append(l.Members, ring.Member{ID: ring.NodeID{byte(i + 1)}, Name: fmt.Sprint("n", i), Weight: 1})
 	}
@@ -122,6 +124,15 @@ func TestAChangeEndsTheWaitAtOnce(t *testing.T) {
 			time.AfterFunc(42*time.Second, w.write) // several lives of a watch
 			w.want(s, w.request(int64(i)), version{n: int64(i + 1)}, 42*time.Second)
 		}
+	})
+}
+
+// During a cut, far nodes spread that the near ones are dead.
+func TestNearPrimariesAreAskedWhateverGossipSays(t *testing.T) {
+	inWorldOf(t, fourNodes(t, ring.Member{ID: ring.NodeID{9}, Name: "far", Weight: 1, Region: "far"}), func(t *testing.T, w *world) {
+		w.rumours.Store(true)
+		time.AfterFunc(time.Second, w.write)
+		w.want(w.asked, w.request(0), version{n: 1}, time.Second)
 	})
 }
 
