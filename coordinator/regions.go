@@ -72,7 +72,7 @@ type writeQuorum struct {
 }
 
 // writeQuorums returns the quorums that a write needs in one ring. It returns nil if the write needs one, among all primaries.
-// Local and Each choose their primaries. Any other dw or pw counts among those of w.
+// Local and Each choose their primaries. Any other dw or pw counts among those of w. Beside Each, a number is a total of all regions.
 func (o origin) writeQuorums(r *ring.Ring, p int, goal putGoal) (out []writeQuorum) {
 	if !o.regional {
 		return nil
@@ -81,7 +81,7 @@ func (o origin) writeQuorums(r *ring.Ring, p int, goal putGoal) (out []writeQuor
 	add := func(region string, primaries []ring.NodeID) {
 		here := func(k int) int {
 			chooser := o.resolve(k, r, p)
-			if k != Local && k != Each {
+			if total := k > 0 && goal.w == Each; k != Local && k != Each && !total {
 				chooser = w
 			}
 			if region == "" && chooser != Local && chooser != Each || region != "" && (chooser == Each || chooser == Local && region == o.region) {

@@ -227,6 +227,25 @@ func TestWhichPrimariesAWriteCounts(t *testing.T) {
 	}
 }
 
+func TestNumbersBesideEachCountAllRegions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newCities(t)
+		_, other := w.in("nyc", "k")
+		london, _ := w.in("london", "k")
+		w.setFault(func(_, to int, endpoint string) *fault {
+			if w.nodes[to] == london[0] && endpoint == EndpointMerge {
+				return &fault{delay: 100 * time.Millisecond, lostReply: true}
+			}
+			return nil
+		})
+		if _, err := w.put(other, PutRequest{Key: "k", Write: value("v"), W: Each, DW: 6, PW: 8}); err != nil {
+			t.Errorf("dw=6 and pw=8 with eight primaries: %v", err)
+		}
+		_, err := w.put(other, PutRequest{Key: "k", Write: value("v"), W: Each, PW: 9})
+		wantQuorumError(t, err, "pw=9 of N=9")
+	})
+}
+
 func TestWhichPrimariesAReadCounts(t *testing.T) {
 	w := newCities(t)
 	for _, tc := range []struct {
