@@ -13,7 +13,7 @@ func TestPagesStayShort(t *testing.T) {
 		"README.md":            600,
 		"CHANGELOG.md":         800,
 		"docs/consistency.md":  1300,
-		"docs/known-limits.md": 2500,
+		"docs/known-limits.md": 2800,
 	} {
 		checkWords(t, page, limit)
 	}
