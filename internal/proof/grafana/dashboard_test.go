@@ -2,6 +2,8 @@
 // the product does not depend on them.
 package grafana
 
+//lint:file-ignore SA1019 The dashboard has the classic format, because Grafana before version 12 reads no other.
+
 import (
 	"bytes"
 	"encoding/json"
