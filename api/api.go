@@ -186,6 +186,9 @@ func New(d Deps, opt Options) (*Handler, error) {
 		if err := a.origins.AddTrustedOrigin(origin); err != nil {
 			return nil, fmt.Errorf("api: %w", err)
 		}
+		if strings.Contains(origin, "*") {
+			a.log.Warn("--trusted-origins has no wildcards, so this origin matches no page; list each origin", "op", "cors", "origin", origin)
+		}
 	}
 	var err error
 	if a.metrics, err = newMetrics(d.Registry, a.admission); err != nil {

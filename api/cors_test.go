@@ -1,9 +1,12 @@
 package api
 
 import (
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
 )
 
 const trusted = "https://app.test"
@@ -50,5 +53,17 @@ func TestVaryNamesAcceptAndOrigin(t *testing.T) {
 		if vary := w.do("GET", path, "").Result().Header["Vary"]; !slices.Equal(vary, []string{"Accept"}) {
 			t.Errorf("%s without Origin: %q", path, vary)
 		}
+	}
+}
+
+func TestAWildcardStartsWithAWarning(t *testing.T) {
+	var log strings.Builder
+	d := newWorld(t, Options{}).handler.api.deps
+	d.Log, d.Registry = slog.New(slog.NewTextHandler(&log, nil)), prometheus.NewRegistry()
+	if _, err := New(d, Options{TrustedOrigins: []string{trusted, "https://*.app.test"}}); err != nil {
+		t.Fatal(err)
+	}
+	if text := log.String(); strings.Count(text, "level=WARN") != 1 || !strings.Contains(text, "https://*.app.test") {
+		t.Errorf("the log: %s", text)
 	}
 }

@@ -208,13 +208,14 @@ func TestOrigin(t *testing.T) {
 		"https://admin.example.com": "https://admin.example.com", " HTTPS://Admin.Example.com/ ": "https://admin.example.com",
 		"http://localhost:3000": "http://localhost:3000", "https://a:443": "https://a", "http://[::1]:80/": "http://[::1]", "http://a:443": "http://a:443",
 		"http://a:": "http://a", "https://Bücher.example:8443/": "https://xn--bcher-kva.example:8443", "http://my_app": "http://my_app",
+		"https://*.example.com": "https://*.example.com", // earlier releases start with it; api warns
 	} {
 		var o Origin
 		if err := o.UnmarshalText([]byte(text)); err != nil || o != want {
 			t.Errorf("%q became %q, %v, want %q", text, o, err, want)
 		}
 	}
-	for _, text := range []string{"", "*", "https://*.example.com", "null", "admin.example.com", "localhost:3000", "https://", "https://a/page", "https://a?b", "https://u@a"} {
+	for _, text := range []string{"", "*", "null", "admin.example.com", "localhost:3000", "https://", "https://a/page", "https://a?b", "https://u@a"} {
 		var o Origin
 		if err := o.UnmarshalText([]byte(text)); err == nil {
 			t.Errorf("%q was accepted as %q", text, o)

@@ -254,8 +254,8 @@ type Origin string
 
 // UnmarshalText accepts the address of a site, in any case and with a slash at its end.
 func (o *Origin) UnmarshalText(text []byte) error {
-	if strings.Contains(string(text), "*") {
-		return fmt.Errorf("%q has a wildcard; list each origin, such as https://app.example.com,http://localhost:3000", text)
+	if strings.TrimSpace(string(text)) == "*" {
+		return fmt.Errorf("%q would trust every site; list each origin, such as https://app.example.com,http://localhost:3000", text)
 	}
 	u, err := url.Parse(strings.ToLower(strings.TrimSpace(string(text))))
 	if err != nil || u.Scheme == "" || u.Host == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" || u.User != nil {
