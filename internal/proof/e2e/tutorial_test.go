@@ -106,6 +106,8 @@ func (r *reader) follow(s step) {
 	switch {
 	case slices.Contains(doneAlready, s.command):
 		return
+	case strings.HasPrefix(s.command, "go run github.com/oapi-codegen/"): // it downloads; internal/proof/openapi runs that generator
+		return
 	case isDev:
 		r.stop()
 		r.dev = startDev(r.t, filepath.Join(r.dir, ".dunlin"), r.base, strings.Fields(flags)...)
