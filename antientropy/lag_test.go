@@ -192,3 +192,15 @@ func TestTheLagThroughAChangeOfMembers(t *testing.T) {
 		})
 	})
 }
+
+// A far node that has just started answers before its trees are built.
+func TestTheLagIsKnownSoonAfterTreesAreReady(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		w := newRegions(t, worldOptions{idle: true}, "nyc tokyo")
+		w.nodes[1].store.with(0, func(p *memPart) { p.unready = true })
+		w.start()
+		time.Sleep(3 * time.Second)
+		w.nodes[1].store.with(0, func(p *memPart) { p.unready = false })
+		w.until(8*time.Second, "known", func() bool { return lagOf(t, w.nodes[0]).Known })
+	})
+}

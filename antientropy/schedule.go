@@ -237,7 +237,7 @@ func (s *Syncer) runScheduled(st *peerState) {
 		st.due = now
 	case err == nil && x.later > 0: // another peer fills them just now
 		st.due = now.Add(min(fillGap, s.opt.Interval))
-	case err != nil:
+	case err != nil, x.far && x.notReady > 0: // the lag grows until those partitions are compared
 		st.due = now.Add(s.jitter(min(s.opt.RetryAfter, s.opt.Interval)))
 	default:
 		st.due = now.Add(s.jitter(s.opt.Interval))
