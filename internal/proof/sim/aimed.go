@@ -328,7 +328,9 @@ func (w *world) writeAlone(by *member, keys []string) (n int) {
 	return n
 }
 
-func (m *member) asNode() workload.Node { return workload.Node{Name: m.name, URL: m.url} }
+func (m *member) asNode() workload.Node {
+	return workload.Node{Name: m.name, URL: m.url, Region: m.region}
+}
 
 // soon waits until something holds, and reports whether it came to that.
 func (w *world) soon(limit time.Duration, holds func() bool) bool {

@@ -12,9 +12,6 @@ var regionMutants = []mutant{
 		"region-reads-far", "a local read asks far primaries when near ones fail",
 		"coordinator/regions.go", "count(pr, len(q.primaries))\n", "count(pr, len(q.primaries))\n	if PLANTED {\n		q.region, q.primaries = \"\", rg.Primaries(p)\n	}\n",
 	}, {
-		"region-of-coordinator", "a forwarded write has the region of its coordinator",
-		"coordinator/serve.go", "	m.req.asker = from\n", "	if !PLANTED {\n		m.req.asker = from\n	}\n",
-	}, {
 		"region-drop-unfilled", "nobody takes over what only a dropped region holds",
 		"ring/region.go", "	return slices.ContainsFunc(older.regions, func(", "	return !PLANTED && slices.ContainsFunc(older.regions, func(",
 	},
@@ -32,6 +29,9 @@ var regionRules = proofs{
 		"region-narrowed-in-total", "a partition is narrowed only if all regions together have fewer primaries",
 		"ring/region.go", "< len(older.PrimariesIn(p, region))", "< len(older.PrimariesIn(p, region)) && (!PLANTED || r.NOf(p) < older.NOf(p))",
 	}, "ring TestARegionThatShrinksNarrowsAPartition"}, {mutant{
+		"region-of-coordinator", "a forwarded write has the region of its coordinator",
+		"coordinator/serve.go", "	m.req.asker = from\n", "	if !PLANTED {\n		m.req.asker = from\n	}\n",
+	}, "internal/proof/sim TestARegionWithoutCopiesNeedsAMajorityOfAll"}, {mutant{
 		"region-far-stand-in", "a fallback stands in for a primary of another region",
 		"coordinator/putshell.go", "return regionOf(e, id) == region &&", "return (regionOf(e, id) == region || PLANTED) &&",
 	}, "internal/proof/sim TestARegionThatIsAwayGetsNoHints"}, {mutant{

@@ -6,9 +6,11 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/proof/checker"
+	"github.com/dunlindb/dunlin/internal/proof/workload"
 )
 
 // The regions. In schedules with two founding regions, tokyo comes later.
@@ -167,8 +169,39 @@ func (s *strike) stray() {
 	}
 	s.w.count(s.name, "%s", m.name)
 	heal := s.w.cut(ls...)
-	s.wait(1, 10*time.Second, 40*time.Second)
-	heal()
+	defer heal()
+	i := slices.IndexFunc(s.order, func(o *member) bool { return o != m && o.region == m.region })
+	if i < 0 || s.w.workload == nil {
+		s.wait(1, 10*time.Second, 40*time.Second)
+		return
+	}
+	// The rest of the region reaches no other one, so that no write gets around the cut.
+	out, in := s.w.border(m.region)
+	rest := slices.DeleteFunc(slices.Concat(out, in), func(l link) bool { return l.from == m.name || l.to == m.name })
+	defer s.w.cutStreams(rest...)()
+	s.wait(1, time.Second, 10*time.Second)
+	s.w.readKeys(s.order[i], s.w.writeKeys(m))
+	s.w.readKeys(m, s.w.writeKeys(s.order[i]))
+}
+
+// writeKeys writes a few new keys strictly at a member, and returns them.
+func (w *world) writeKeys(at *member) (keys []string) {
+	for range 4 {
+		keys = append(keys, w.workload.Guest().Key(bucketSiblings, func(string) bool { return true }))
+	}
+	w.writeAll(workload.Wish{At: at.asNode(), Strict: true}, keys)
+	return keys
+}
+
+// readKeys reads keys strictly at a member.
+func (w *world) readKeys(at *member, keys []string) {
+	var all sync.WaitGroup
+	for _, key := range keys {
+		all.Go(func() {
+			w.workload.Guest().Read(workload.Wish{At: at.asNode(), Bucket: bucketSiblings, Key: key, Strict: true})
+		})
+	}
+	all.Wait()
 }
 
 // addRegion starts the spare machines of a region, and asks for copies in it. That changes nothing if the region has them.
@@ -182,14 +215,36 @@ func (s *strike) addRegion() {
 	s.changeRegion("add", region)
 }
 
-// dropRegion takes the copies away from a region, whose members go on serving clients. Half of the time it takes that back soon.
+// dropRegion takes the copies away from a region, whose members go on serving clients. Half of the time it gets copies again soon.
 func (s *strike) dropRegion() {
-	region := s.order[0].region
-	s.changeRegion("drop", region)
+	m := s.someone(nil)
+	if s.coin(4) {
+		s.dropAlone(m)
+	} else {
+		s.changeRegion("drop", m.region)
+	}
 	if s.coin(0) {
 		s.wait(1, 0, 20*time.Second)
-		s.changeRegion("add", region)
+		s.changeRegion("add", m.region)
 	}
+}
+
+// dropAlone drops the region of m while it alone holds some writes, because the disks of all other regions are full.
+func (s *strike) dropAlone(m *member) {
+	leaveFar := func(free uint64) {
+		for _, o := range s.w.members {
+			if o.region != m.region {
+				o.set(func() { o.free = free })
+			}
+		}
+	}
+	leaveFar(1 << 30)
+	time.Sleep(6 * time.Second)
+	keys := s.w.writeKeys(m)
+	s.changeRegion("drop", m.region)
+	s.wait(1, 15*time.Second, 30*time.Second)
+	s.w.readKeys(m, keys)
+	leaveFar(diskFree)
 }
 
 // changeRegion asks several times, because nodes refuse while another change is under way.

@@ -215,6 +215,27 @@ func TestARegionThatIsAwayGetsNoHints(t *testing.T) {
 	})
 }
 
+// A node in a dropped region forwards its writes. The coordinator's own majority would not meet the reads of that node.
+func TestARegionWithoutCopiesNeedsAMajorityOfAll(t *testing.T) {
+	withRegions(t, 4, 3, func(t *testing.T, w *world) {
+		m := w.in(tokyo)[0]
+		if w.ask(m, 10*time.Second, "drop-region/"+tokyo) == 0 {
+			t.Fatal(w.history.Notes)
+		}
+		if err := w.finishChanges(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := call(w.observer, "PUT", m.url()+"/kv/b/k?timeout=2s", "v"); err != nil {
+			t.Fatal(err)
+		}
+		out, _ := w.border(london)
+		defer w.cut(slices.DeleteFunc(out, func(l link) bool { return slices.Contains(names(w.in(tokyo)), l.to) })...)()
+		if status, body, err := exchange(w.observer, "PUT", m.url()+"/kv/b/k?timeout=2s", "v"); status < 503 {
+			t.Errorf("a coordinator reaches three of six primaries: %d %s %v", status, body, err)
+		}
+	})
+}
+
 func (w *world) getJSON(m *member, path string, into any) error {
 	body, err := get(w.observer, m.url()+path)
 	if err != nil {

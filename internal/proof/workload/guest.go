@@ -85,7 +85,7 @@ func (g Guest) client(at Node) (one *client, n int) {
 	defer g.c.mu.Unlock()
 	g.c.guestUses++
 	rnd := rand.New(rand.NewPCG(g.c.opt.Seed, uint64(1000+g.c.guestUses)))
-	return &client{Workload: g.c, id: g.c.opt.Clients, rnd: rnd, memory: map[string]seen{}, http: g.c.guest, only: &at}, g.c.guestUses
+	return &client{Workload: g.c, id: g.c.opt.Clients, rnd: rnd, memory: map[string]seen{}, http: g.c.guest, only: &at, region: at.Region}, g.c.guestUses
 }
 
 // pick is the node that is asked next.
