@@ -198,6 +198,8 @@ func TestABackupReplacesOnlyABackup(t *testing.T) {
 	}
 	_, err := CreateFile(path)
 	wantError(t, err, "is no backup")
+	_, err = CreateFile(filepath.Join(path+"s", "b"))
+	wantError(t, err, "the directory "+path+"s does not exist")
 	_, err = Save(t.Context(), c, Stream{io.Discard}, SaveOptions{Buckets: []string{"typo"}})
 	wantError(t, err, `there is no bucket "typo"`)
 }

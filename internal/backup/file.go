@@ -34,6 +34,9 @@ func CreateFile(path string) (*File, error) {
 		return nil, err
 	}
 	f, err := os.OpenFile(path+".partial", os.O_CREATE|os.O_RDWR|os.O_APPEND, 0o600)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("the directory %s does not exist; make it, or name another file", filepath.Dir(path))
+	}
 	if err != nil {
 		return nil, err
 	}
