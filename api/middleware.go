@@ -138,7 +138,7 @@ func (a *api) serve(path string, methods map[string]*route) http.Handler {
 		case r.Method == http.MethodOptions && preflight(rec, r):
 		case methods == nil && console.Redirect(rec, r):
 		case methods == nil:
-			p = web.NewProblem(http.StatusNotFound, "not-found", "no such path; a key is at /kv/{bucket}/{key}")
+			p = web.NewProblem(http.StatusNotFound, "not-found", "no such path; a key is at /kv/{bucket}/{key}, and /openapi.json describes the other paths")
 		case rt == nil:
 			allow := allowed(methods)
 			rec.Header().Set("Allow", allow)
