@@ -11,8 +11,11 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/access"
@@ -95,16 +98,36 @@ func aboutDurations(err error) error {
 	return err
 }
 
-// aboutWords explains too many or too few arguments of a command about a key.
+// aboutWords explains an unknown command, and too many or too few arguments.
 func aboutWords(args []string, err error) error {
-	switch text := err.Error(); {
-	case len(args) < 3 || args[0] != "kv" || strings.Contains(text, "did you mean"):
-	case strings.HasPrefix(text, "unexpected argument"):
+	text, command := err.Error(), commandOf(err)
+	extra := strings.HasPrefix(text, "unexpected argument")
+	aboutKey := len(args) >= 3 && strings.HasPrefix(command, "dunlin kv ")
+	switch {
+	case extra && command == "dunlin" && slices.Contains([]string{"get", "put"}, args[0]):
+		return fmt.Errorf(`unexpected argument %s, did you mean "kv %[1]s"?`, args[0])
+	case strings.Contains(text, "did you mean"):
+	case aboutKey && extra:
 		return fmt.Errorf("%w; put a key or value that has spaces in quotes", err)
-	case strings.HasPrefix(text, `expected "<key>"`):
+	case aboutKey && strings.HasPrefix(text, `expected "<key>"`):
 		return fmt.Errorf("%w; bucket and key are two words: dunlin kv get demo greeting", err)
+	case extra, strings.HasPrefix(text, `expected "<`):
+		return fmt.Errorf("%w; see %s --help", err, command)
 	}
 	return err
+}
+
+// commandOf returns the command that the parser had recognised when it failed, such as "dunlin kv".
+func commandOf(err error) string {
+	words := []string{"dunlin"}
+	if e, ok := errors.AsType[*kong.ParseError](err); ok && e.Context != nil {
+		for _, step := range e.Context.Path {
+			if step.Command != nil {
+				words = append(words, step.Command.Name)
+			}
+		}
+	}
+	return strings.Join(words, " ")
 }
 
 var tokenInText = regexp.MustCompile(access.Prefix + `([A-Z2-7]{20,}|operator_[0-9]+_[0-9a-f]+)`)

@@ -124,6 +124,11 @@ func TestRefusalsBeforeARequest(t *testing.T) {
 	expectRun(t, 1, "give --weight", "update", "n1")
 	expectRun(t, 1, "in quotes", "kv", "put", "b", "k", "hello", "world")
 	expectRun(t, 1, "two words", "kv", "get", "b/k")
+	expectRun(t, 1, `did you mean "kv get"?`, "get", "b", "k")
+	expectRun(t, 1, "see dunlin kv --help", "kv", "delete", "b", "k")
+	expectRun(t, 1, "see dunlin --help", "console")
+	expectRun(t, 1, "see dunlin restore --help", "restore")
+	expectRun(t, 1, `the command stands at the end, after "--"`, "lock", "b", "k", "ls", "-l")
 }
 
 func TestTheCommandInAnAdviceTakesAKeyWithADash(t *testing.T) {

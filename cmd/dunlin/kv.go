@@ -24,7 +24,7 @@ type kvCmd struct {
 
 	Watch kvWatch `cmd:"" help:"Print the value of a key whenever it changes."`
 
-	Add       kvAdd       `cmd:"" help:"Add to a counter."`
+	Add       kvAdd       `cmd:"" help:"Add to a counter, or to a number in a strong bucket."`
 	ChangeSet kvChangeSet `cmd:"" help:"Add and remove elements of a set."`
 	Patch     kvPatch     `cmd:"" help:"Change fields of a JSON document."`
 }
@@ -231,14 +231,18 @@ func siblingsJSON(list []client.Sibling) []siblingJSON {
 	return out
 }
 
-// aboutDashes says how a key or value is given that looks like a flag. A long
+// aboutDashes says how to give a key, a value or a lock's command that looks like a flag. A long
 // flag that resembles another one is a slip.
 func aboutDashes(args []string, err error) error {
 	text, _, resembles := strings.Cut(err.Error(), ", did you mean")
-	if args[0] != "kv" || !strings.HasPrefix(text, "unknown flag") || resembles && strings.HasPrefix(text, "unknown flag --") {
-		return err
+	switch {
+	case !strings.HasPrefix(text, "unknown flag") || resembles && strings.HasPrefix(text, "unknown flag --"):
+	case args[0] == "kv":
+		return fmt.Errorf(`%s; a key or value that begins with a dash stands at the end, after "--": dunlin kv put demo temp -- -5`, text)
+	case args[0] == "lock":
+		return fmt.Errorf(`%s; the command stands at the end, after "--": dunlin lock locks job -- ls -l`, text)
 	}
-	return fmt.Errorf(`%s; a key or value that begins with a dash stands at the end, after "--": dunlin kv put demo temp -- -5`, text)
+	return err
 }
 
 // instant is a time as JSON shows it; "" for none.

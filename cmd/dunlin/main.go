@@ -12,6 +12,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -23,7 +24,7 @@ import (
 type cli struct {
 	Serve      serveCmd      `cmd:"" help:"Run one node."`
 	Dev        devCmd        `cmd:"" help:"Run a whole cluster on this machine, each node its own process."`
-	Status     statusCmd     `cmd:"" help:"Show the members of a cluster and how they are."`
+	Status     statusCmd     `cmd:"" help:"Show the members of a cluster, and whether all data is replicated."`
 	Kv         kvCmd         `cmd:"" help:"Read and write keys."`
 	Lock       lockCmd       `cmd:"" help:"Run a command while holding a lock in a strong bucket."`
 	Import     loadCmd       `cmd:"" aliases:"load" help:"Write the records of a file (NDJSON, JSON, CSV) to a bucket, resumably."`
@@ -33,7 +34,7 @@ type cli struct {
 	Restore    restoreCmd    `cmd:"" help:"Write a backup to a cluster."`
 	Bench      benchCmd      `cmd:"" help:"Measure rate, latency and cost of a cluster under a load."`
 	Repair     repairCmd     `cmd:"" help:"Compare all replicas of all keys and mend what differs."`
-	Torture    tortureCmd    `cmd:"" help:"Ill-treat a cluster of its own, and judge whether it keeps its promises."`
+	Torture    tortureCmd    `cmd:"" help:"Start a test cluster, inject faults, and check the guarantees."`
 	Staleness  stalenessCmd  `cmd:"" help:"Show for each R and W how often reads miss a write, and what the choice costs."`
 	Plan       planCmd       `cmd:"" help:"Show what a change of the members would move, and change nothing."`
 	Leave      leaveCmd      `cmd:"" help:"Let a member go: it hands over what it holds first."`
@@ -114,14 +115,25 @@ func run(ctx context.Context, args []string, io *streams) int {
 	if err != nil {
 		return fail(io, err)
 	}
-	if len(args) == 0 {
-		args = []string{"--help"}
-	}
+	args = usualSpellings(args)
 	call, err := parser.Parse(args)
 	if err != nil {
 		return fail(io, aboutUsage(args, c.Serve.lines.locate(err)))
 	}
 	return fail(io, call.Run())
+}
+
+// usualSpellings turns the ways in which other programs are asked for help and for their version into ours.
+func usualSpellings(args []string) []string {
+	switch {
+	case len(args) == 0:
+		return []string{"--help"}
+	case args[0] == "help":
+		return slices.Concat(args[1:], []string{"--help"})
+	case args[0] == "--version":
+		return slices.Concat([]string{"version"}, args[1:])
+	}
+	return args
 }
 
 // fail prints err as one line and returns the exit code.

@@ -31,7 +31,7 @@ type leaveCmd struct {
 type removeCmd struct {
 	changeFlags `embed:""`
 	Nodes       []string `arg:"" help:"Names of the members that are stopped for good, such as all of a lost region. What only they hold is lost."`
-	Force       bool     `help:"A majority of the members is lost for good: those that are left go on alone. Names the partitions whose data is lost. Who was given up so is refused, should it come back, until its directory is empty."`
+	Force       bool     `help:"Half of the members or more are lost for good: the others go on alone. Names the partitions whose data is lost. A removed node can come back only with an empty directory."`
 }
 
 type replaceCmd struct {

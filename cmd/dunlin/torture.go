@@ -28,7 +28,7 @@ type tortureCmd struct {
 	Dir        string        `type:"path" placeholder:"DIR" help:"Make the run's own directory, for data and logs, in DIR. Default: where the system keeps temporary files."`
 	History    string        `type:"path" placeholder:"FILE" help:"Write all that clients did and saw to FILE, as JSON lines."`
 
-	Now   tortureNowCmd   `cmd:"" name:"run" default:"1" help:"Run a cluster of its own, ill-treat it, and judge whether it keeps its promises."`
+	Now   tortureNowCmd   `cmd:"" name:"run" default:"1" help:"Start a test cluster, inject faults, and check the guarantees."`
 	Check tortureCheckCmd `cmd:"" help:"Judge the history of an earlier run again, and start nothing."`
 }
 
