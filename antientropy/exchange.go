@@ -52,6 +52,7 @@ type part struct {
 	want   bool // it needs filling here
 	zero   bool // and one side has, by its sum, nothing
 	verify bool // others give it up and nobody gains it: this node reads its values, for which sums and lists do not vouch
+	rotten bool // one of this node's values could not be read
 	marked bool
 	since  uint64 // of the mark, read before anything was compared
 	missed bool   // something that the peer holds could not be taken
@@ -164,7 +165,7 @@ func (x *exchange) compareRoots(ctx context.Context, shared []int) ([]int, error
 		}
 		pt := &part{id: p, marked: mark != 0 && !x.s.tooSoonToClear(x.e, mark), since: since, want: x.s.wants(x.e, p, mark)}
 		pt.filled, pt.zero = pt.want && m.settled, pt.want && sum == replica.Sum{}
-		pt.verify = pt.filled && !pt.zero && x.e.Narrowed(p, x.s.deps.Self) && !x.s.fills.counts(x, pt)
+		pt.verify = pt.filled && !pt.zero && x.e.Narrowed(p, x.s.deps.Self) && x.s.fills.mustRead(x, pt)
 		x.parts[p] = pt
 		m.asked.set(p)
 		m.roots = append(m.roots, sum[:]...)
@@ -297,6 +298,7 @@ func (x *exchange) compareLeaves(ctx context.Context, chunk []int) (left []int, 
 		pt.mine, pt.theirs = mine, theirs[i]
 		left = append(left, p)
 		differ := filter(replica.Leaves, func(l int) bool { return mine[l] != theirs[i][l] })
+		pt.verify = pt.verify && x.s.fills.mustRead(x, pt) // another exchange may have read it meanwhile
 		if len(differ) >= manyLeaves || pt.verify {
 			differ = []int{replica.AllLeaves}
 		}
@@ -373,6 +375,7 @@ func (x *exchange) walk(ctx context.Context, spans []span) error {
 func (x *exchange) note(pt *part, mine, theirs *replica.KeyEntry) (same bool) {
 	x.moved.Compared++
 	readable := func(k *replica.KeyEntry) bool { return k != nil && !k.Corrupt }
+	pt.rotten = pt.rotten || mine != nil && mine.Corrupt
 	if readable(theirs) && theirs.Incomplete && pt.want {
 		x.left(pt) // the source may get a write back from another one, which has lost it when it is asked
 	}

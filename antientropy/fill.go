@@ -25,6 +25,7 @@ const fillGap = 2 * time.Second
 type fillTracker struct {
 	mu      sync.Mutex
 	done    map[int]map[ring.NodeID]fillCount // exchanges that count
+	read    map[int]fillCount                 // the exchange in which this node could read all its values of a narrowed partition
 	whole   map[int]uint64                    // the newest epoch when all had
 	copied  map[int]uint64                    // the marking since which some peer's copy was brought over
 	claims  map[int]*exchange                 // by whom a partition is being brought over just now
@@ -46,7 +47,7 @@ type fillRun struct {
 func newFillTracker() *fillTracker {
 	return &fillTracker{
 		done: make(map[int]map[ring.NodeID]fillCount), whole: make(map[int]uint64),
-		copied: make(map[int]uint64), claims: make(map[int]*exchange),
+		copied: make(map[int]uint64), claims: make(map[int]*exchange), read: make(map[int]fillCount),
 	}
 }
 
@@ -62,6 +63,9 @@ func (f *fillTracker) finished(x *exchange, pt *part) {
 		f.done[pt.id] = make(map[ring.NodeID]fillCount)
 	}
 	f.done[pt.id][x.peer] = fillCount{x.epoch(), pt.since}
+	if pt.verify && !pt.rotten {
+		f.read[pt.id] = fillCount{x.epoch(), pt.since}
+	}
 }
 
 // wasCopied reports whether some source's copy of the partition was brought over since its marking.
@@ -72,9 +76,13 @@ func (f *fillTracker) wasCopied(pt *part) bool {
 	return ok && at == pt.since
 }
 
-// counts reports whether the partition needs no more exchange with the peer.
-func (f *fillTracker) counts(x *exchange, pt *part) bool {
-	return f.isWhole(x.e, pt.id) || f.complete(x.e, pt.id, []ring.NodeID{x.peer}, pt.since)
+// mustRead reports whether this node has to read its values of a narrowed partition in this exchange. It does so beside each source,
+// until it has found them all intact.
+func (f *fillTracker) mustRead(x *exchange, pt *part) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	now := fillCount{x.epoch(), pt.since}
+	return f.whole[pt.id] != now.epoch && f.read[pt.id] != now && f.done[pt.id][x.peer] != now
 }
 
 // complete reports whether exchanges with all of some peers count at the newest epoch, since the latest marking.
@@ -96,6 +104,7 @@ func (f *fillTracker) setWhole(e *ring.Epochs, p int) {
 	defer f.mu.Unlock()
 	f.whole[p] = e.Newest().Epoch()
 	delete(f.done, p)
+	delete(f.read, p)
 }
 
 // forget has no exchange so far count for a partition.
@@ -103,6 +112,7 @@ func (f *fillTracker) forget(p int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.done, p)
+	delete(f.read, p)
 	delete(f.whole, p)
 }
 

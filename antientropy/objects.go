@@ -35,7 +35,7 @@ func (x *exchange) wantUnreadable(ctx context.Context) error {
 		}
 		for _, w := range piece {
 			if got, err := x.s.deps.Local.Get(w.key); err != nil || got.Corrupt {
-				x.wants = append(x.wants, w)
+				x.wants, w.part.rotten = append(x.wants, w), true
 			}
 		}
 		done()
@@ -197,6 +197,9 @@ func (x *exchange) push(ctx context.Context, keys []replica.Key, listed map[repl
 		got, err := x.s.deps.Local.Get(k)
 		if err != nil {
 			return nil, fmt.Errorf("reading %q: %w", k.Key, err)
+		}
+		if got.Corrupt {
+			x.parts[k.Partition].rotten = true
 		}
 		digest, known := listed[k]
 		if got.Corrupt || got.Object.IsZero() || known && digest == got.Digest {

@@ -90,3 +90,40 @@ func TestAPartitionIsNotWholeWithMoreDamageThanTheQueueHolds(t *testing.T) {
 		check()
 	})
 }
+
+// The keeper of a narrowed partition lists and reads it beside one source. For the others, equal sums are enough, unless it found damage.
+func TestANarrowedPartitionIsReadOnce(t *testing.T) {
+	for name, damage := range map[string]func(*change, replica.Key){
+		"intact":  nil,
+		"damaged": func(c *change, k replica.Key) { c.writeAll(k, "w") },
+		"damaged, and the first source lacks it": func(c *change, k replica.Key) {
+			c.nodes[2].store.write(k, "w", true, false)
+			c.copyKey(k, c.nodes[0], c.nodes[2])
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				c, stays := newNarrowing(t)
+				c.writeAll(c.key(0), "v")
+				if k := c.key(1); damage != nil {
+					damage(c, k)
+					stays.damage(k)
+				}
+				lists := func(source *testNode) bool {
+					c.takeCalls()
+					c.ask(stays, source)
+					return slices.ContainsFunc(c.takeCalls(), func(r callRecord) bool { return r.endpoint == EndpointKeys })
+				}
+				if !lists(c.nodes[1]) {
+					t.Error("the first source's keys were not listed")
+				}
+				if again := lists(c.nodes[2]); again != (damage != nil) {
+					t.Errorf("the second source's keys were listed: %v", again)
+				}
+				if _, left := stays.s.Unfilled(); damage == nil && len(left) > 0 {
+					t.Errorf("unfilled: %v", left)
+				}
+			})
+		})
+	}
+}
