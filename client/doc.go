@@ -3,7 +3,7 @@
 //	c, err := client.New([]string{"http://127.0.0.1:8001", "http://127.0.0.1:8002"}, client.Options{})
 //	carts := c.Bucket("carts")
 //	_, err = carts.Put(ctx, "alice", []byte("3 apples"), client.Write{})
-//	obj, err := carts.Get(ctx, "alice", client.Read{R: "quorum"})
+//	obj, err := carts.Get(ctx, "alice", client.Read{})
 //	value, err := obj.Value() // ErrSiblings when concurrent writes both survived
 //
 // To replace what was read, send its context back:
