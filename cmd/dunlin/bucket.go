@@ -35,7 +35,7 @@ type bucketShow struct {
 type bucketSet struct {
 	nodes      `embed:""`
 	Bucket     string   `arg:"" help:"Name of the bucket."`
-	Properties []string `arg:"" name:"name=value" help:"Such as conflict=lww ttl=24h. An empty value restores the default."`
+	Properties []string `arg:"" name:"name=value" help:"Such as conflict=lww ttl=24h, type=counter or consistency=strong. An empty value restores the default."`
 }
 
 type bucketRm struct {
@@ -100,7 +100,7 @@ func (c *bucketSet) Run(ctx context.Context, s *streams) error {
 			return err
 		}
 		if !everywhere {
-			fmt.Fprintln(s.err, "the change has not reached all nodes yet; dunlin status shows a change of n")
+			fmt.Fprintln(s.err, "the change has not reached all nodes yet; dunlin status shows the progress of a new n or consistency")
 		}
 		return printProperties(ctx, s, cluster.Bucket(c.Bucket))
 	})
