@@ -21,11 +21,6 @@ type lagWitness struct {
 	longest time.Duration  // lag that was reported
 }
 
-func (l *lagWitness) someone(region string) *member {
-	ms := l.w.in(region)
-	return ms[l.rnd.IntN(len(ms))]
-}
-
 // write writes new keys until stop is closed. A key whose write fails is written again.
 func (l *lagWitness) write(stop <-chan struct{}) {
 	near := l.w.in(nyc)
@@ -51,7 +46,8 @@ func (l *lagWitness) check() {
 			Lag  *float64 `json:"lag_seconds"`
 		}
 	}
-	asked, via := time.Now(), l.someone(nyc)
+	near := l.w.in(nyc)
+	asked, via := time.Now(), near[l.rnd.IntN(len(near))]
 	if l.w.getJSON(via, "/cluster/overview", &overview) != nil {
 		return
 	}
@@ -65,11 +61,7 @@ func (l *lagWitness) check() {
 		lag := time.Duration(*r.Lag * float64(time.Second))
 		l.longest = max(l.longest, lag)
 		for key := l.checked[r.Name]; key < len(acked) && asked.Sub(acked[key]) > lag; key++ {
-			lacking, err := l.lacking(r.Name, key)
-			if err != nil {
-				break // the node that was asked is down
-			}
-			if len(lacking) > 0 {
+			if lacking := l.lacking(r.Name, key); len(lacking) > 0 {
 				l.t.Errorf("after %v, %s reports a lag of %v for %s, but %v lack key %d, which is %v old",
 					l.w.since(), via.name, lag, r.Name, lacking, key, asked.Sub(acked[key]))
 			}
@@ -78,21 +70,30 @@ func (l *lagWitness) check() {
 	}
 }
 
-// lacking names the primaries of a region that answer, and do not hold a key. The question waits for no other region.
-func (l *lagWitness) lacking(region string, key int) (lacking []string, err error) {
-	var doc struct {
-		Replicas []struct {
-			Node, Role, Error string
-			Copy              struct{ Found bool }
+// lacking names the running primaries of a region that do not hold a key. It asks member after member until each primary was
+// heard, because some may be isolated. The questions wait for no other region.
+func (l *lagWitness) lacking(region string, key int) (lacking []string) {
+	members, heard := l.w.in(region), map[string]bool{}
+	for _, m := range members {
+		var doc struct {
+			Replicas []struct {
+				Node, Role, Error string
+				Copy              struct{ Found bool }
+			}
+		}
+		if heard[m.name] || !m.runs() || l.w.getJSON(m, fmt.Sprintf("/cluster/explain/lag/%d?timeout=5ms", key), &doc) != nil {
+			continue
+		}
+		for _, r := range doc.Replicas {
+			if r.Error != "" || heard[r.Node] || !slices.Contains(names(members), r.Node) {
+				continue
+			}
+			if heard[r.Node] = true; r.Role == "primary" && !r.Copy.Found {
+				lacking = append(lacking, r.Node)
+			}
 		}
 	}
-	err = l.w.getJSON(l.someone(region), fmt.Sprintf("/cluster/explain/lag/%d?timeout=5ms", key), &doc)
-	for _, r := range doc.Replicas {
-		if r.Role == "primary" && r.Error == "" && !r.Copy.Found && slices.Contains(names(l.w.in(region)), r.Node) {
-			lacking = append(lacking, r.Node)
-		}
-	}
-	return lacking, err
+	return lacking
 }
 
 // At random moments among cuts and crashes, far primaries hold every local write that is older than the reported lag.
@@ -106,7 +107,7 @@ func TestTheLagIsTrue(t *testing.T) {
 
 func witnessLag(t *testing.T, w *world) {
 	l := &lagWitness{t: t, w: w, rnd: rand.New(rand.NewPCG(w.plan.Seed, 5)), checked: map[string]int{}}
-	w.plan.Length, w.plan.Gap, w.plan.AtOnce = 2*time.Minute, 10*time.Second, 2
+	w.plan.Length, w.plan.Gap, w.plan.AtOnce = 100*time.Second, 10*time.Second, 2
 	w.plan.strength = map[string]int{"regioncut": 3, "shortcuts": 1, "slowlinks": 1, "stray": 1, "isolate": 1, "oneway": 1, "crash": 3, "reset": 1}
 	stop := make(chan struct{})
 	var all sync.WaitGroup
@@ -114,6 +115,9 @@ func witnessLag(t *testing.T, w *world) {
 	all.Go(func() {
 		defer close(stop)
 		time.Sleep(30 * time.Second)
+		heal := w.cut((&strike{w: w}).around(w.in(tokyo)[0], false)...) // one far primary alone falls behind
+		time.Sleep(40 * time.Second)
+		heal()
 		w.strike()
 	})
 	err := w.until(20*time.Minute, "all keys checked", func() error {
