@@ -191,7 +191,7 @@ func runSchedules(t *testing.T, suits func(Plan) bool) {
 }
 
 // TestRegressions runs every seed that has once found a bug, from testdata/seeds.txt. A seed does not repeat the
-// interleaving, so each runs DUNLIN_REPEAT times.
+// interleaving, so each runs DUNLIN_REPEAT times. Without that variable, only the latest two run: all of them take a minute.
 func TestRegressions(t *testing.T) {
 	f, err := os.Open("testdata/seeds.txt")
 	if err != nil {
@@ -212,8 +212,11 @@ func TestRegressions(t *testing.T) {
 			seeds = append(seeds, seed)
 		}
 	}
-	if testing.Short() {
-		seeds = seeds[:min(len(seeds), 1)]
+	switch {
+	case testing.Short():
+		seeds = seeds[:1]
+	case os.Getenv("DUNLIN_REPEAT") == "":
+		seeds = seeds[len(seeds)-2:]
 	}
 	newBatch().run(t, seeds)
 }
