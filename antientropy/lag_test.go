@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 )
 
@@ -26,7 +27,7 @@ func lagOf(t *testing.T, n *testNode) RegionLag {
 // Each write reaches one near primary and nobody else. Meanwhile messages are lost, far disks are full, trees are not ready, and
 // nodes restart.
 func TestAFarRegionHoldsAllThatIsOlderThanTheLag(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range tier.Seeds(4) {
 		bubble(t, func(t *testing.T) {
 			w := newRegions(t, worldOptions{partitions: 8, n: 2}, "nyc nyc nyc tokyo tokyo tokyo")
 			rnd := rand.New(rand.NewPCG(seed, 1))

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/vclock"
@@ -17,7 +18,7 @@ import (
 // and is reaped one node at a time. Nobody may show the replaced value, nor miss the later one while it lives.
 func TestExpiryDuringReapRounds(t *testing.T) {
 	answered, failed := 0, 0
-	for seed := range uint64(1500) {
+	for seed := range tier.Seeds(1500) {
 		synctest.Test(t, func(t *testing.T) {
 			a, f := expiryDuringReaping(t, seed)
 			answered, failed = answered+a, failed+f

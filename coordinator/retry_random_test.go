@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -19,7 +20,7 @@ func TestRandomRetries(t *testing.T) {
 		saw         map[string]bool
 		began, done time.Time
 	}
-	for seed := range uint64(128) {
+	for seed := range tier.Seeds(128) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 4)
 			defer w.close()

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -16,7 +17,7 @@ import (
 // reaped meanwhile, on each node at its own moment. No whole answer of a quorum read, a session or a listing may show v.
 func TestRandomReadsWhileReapedShowNoDeletedValue(t *testing.T) {
 	whole, degraded, failed := 0, 0, 0
-	for seed := range uint64(4000) {
+	for seed := range tier.Seeds(4000) {
 		synctest.Test(t, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 1))
 			ms := func(n int) time.Duration { return time.Duration(rnd.IntN(n)) * time.Millisecond }

@@ -15,6 +15,9 @@ var seeds = flag.Uint64("seeds", 40, "random schedules for each case and type")
 // schedules runs a case with each type and many seeds. Together the runs must have met each of the named events.
 func schedules(t *testing.T, run func(*cluster), events ...string) {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("one goroutine: nothing for the race detector, which runs with -short")
+	}
 	count := map[string]int{}
 	for _, kind := range types {
 		for seed := range *seeds {

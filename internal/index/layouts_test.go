@@ -12,12 +12,14 @@ import (
 	"time"
 
 	"github.com/dgraph-io/badger/v4"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // The first commits are in one or two lower levels. The others are dealt to tables of level 0 at random, as merges within that level may leave them. Starts that
 // end after each merge, or fail to sync it, and the merges that follow, must leave each key as its last commit did.
 func TestAStartMendsAnyLevel0(t *testing.T) {
-	for seed := range uint64(25) {
+	for seed := range tier.Seeds(25) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { mendLevel0(t, rand.New(rand.NewPCG(seed, 0))) })
 		})

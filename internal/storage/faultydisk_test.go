@@ -13,6 +13,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -104,7 +105,7 @@ func (f faultyFile) Sync() error {
 // Writes, hints and collections meet a full disk and failed syncs. Then the process is killed, or the power is cut. Nothing that was
 // acknowledged or shown is gone, with or without marks.
 func TestAFaultyJournalLosesNothing(t *testing.T) {
-	for seed := range uint64(5) {
+	for seed := range tier.Seeds(5) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { faultyJournal(t, seed) })
 		})

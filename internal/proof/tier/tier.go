@@ -21,3 +21,12 @@ func Heavy(t testing.TB) {
 		t.Skip("a heavy test: set DUNLIN_REQUIRE=heavy, as .ci/run does")
 	}
 }
+
+// Seeds returns how many of n seeds a randomized test tries: all, or an eighth with -short. The race detector runs with -short,
+// and is ten times as slow.
+func Seeds(n uint64) uint64 {
+	if testing.Short() {
+		return max(n/8, 1)
+	}
+	return n
+}
