@@ -58,7 +58,10 @@ func TestPrometheus(t *testing.T) {
 	f.nodes[0].user.Store("ada:" + strings.TrimSpace(command("user", "add", "ada", "--write", "b")) + "@")
 	for _, query := range dashboardQueries(t, fileText(t, dir+"/grafana/dashboards/dunlin.json")) {
 		until(t, 3*time.Minute, "data for "+query, func() error {
-			_, _, _ = try(t.Context(), "PUT", f.nodes[0].url("/kv/b/k"), "value") // rates and quantiles need requests
+			// Rates and quantiles need writes. Without replace, the key would be full after 100 of them.
+			if status, body, err := try(t.Context(), "PUT", f.nodes[0].url("/kv/b/k?replace=true"), "value"); err != nil || status != 204 {
+				return fmt.Errorf("PUT: %d %s %v", status, body, err)
+			}
 			_, err := prom.first(query)
 			return err
 		})
