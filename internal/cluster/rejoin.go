@@ -24,10 +24,12 @@ func (c *Cluster) rejoin(ctx context.Context) {
 	var dials errgroup.Group
 	dials.SetLimit(dialsAtOnce)
 	defer dials.Wait()
-	seek := func(addr string) {
+	// A peer that remembers this node's earlier start ignores the first exchange. That exchange makes this node refute the old
+	// record, and a second one delivers the refutation at once. Gossip alone may lose it in a cut.
+	seek := func(addr string, twice bool) {
 		dials.Go(func() error {
 			for _, ip := range c.resolve(ctx, addr) {
-				if ctx.Err() == nil {
+				if ctx.Err() == nil && c.join(ip) && twice && ctx.Err() == nil {
 					c.join(ip)
 				}
 			}
@@ -36,7 +38,7 @@ func (c *Cluster) rejoin(ctx context.Context) {
 	}
 	for round := 0; ; round++ {
 		for _, addr := range c.targets(round) {
-			seek(addr)
+			seek(addr, round == 0)
 		}
 		pause := rejoinInterval
 		if round < eagerRounds && c.Ready() != nil {
@@ -51,7 +53,7 @@ func (c *Cluster) rejoin(ctx context.Context) {
 
 // meet exchanges states with nodes that have connected although they seem dead, until the next round. It returns false when
 // ctx ends.
-func (c *Cluster) meet(ctx context.Context, next <-chan time.Time, seek func(addr string)) bool {
+func (c *Cluster) meet(ctx context.Context, next <-chan time.Time, seek func(addr string, twice bool)) bool {
 	for {
 		select {
 		case <-ctx.Done():
@@ -59,26 +61,27 @@ func (c *Cluster) meet(ctx context.Context, next <-chan time.Time, seek func(add
 		case <-next:
 			return true
 		case addr := <-c.met:
-			seek(addr)
+			seek(addr, false)
 		}
 	}
 }
 
-// join exchanges states with one address, for at most the stream timeout or so. The number of successes that
-// memberlist reports says nothing: reaching oneself is one of them.
-func (c *Cluster) join(addr string) {
+// join exchanges states with one address, for at most the stream timeout or so, and reports whether it answered. The number of
+// successes that memberlist reports says nothing: reaching oneself is one of them.
+func (c *Cluster) join(addr string) bool {
 	c.mu.Lock()
 	members := c.members
 	c.mu.Unlock()
 	if members == nil {
-		return
+		return false
 	}
 	c.counts.rejoins.Add(1)
 	if _, err := members.Join([]string{addr}); err != nil {
 		c.log.Debug("no exchange of states", "op", "rejoin", "addr", addr, "err", err)
-		return
+		return false
 	}
 	c.counts.rejoined.Add(1)
+	return true
 }
 
 // targets lists the addresses to try in this round: seeds, peers that do not answer, and peers that are alive
