@@ -73,16 +73,8 @@ type colony struct {
 	progress io.Writer
 }
 
-func measureJoins(ctx context.Context, s settings, progress io.Writer) (_ results, err error) {
-	remove, err := s.ownData()
-	if err != nil {
-		return nil, err
-	}
-	defer remove()
-	v, err := dunlin(ctx, s)
-	if err != nil {
-		return nil, err
-	}
+func measureJoins(ctx context.Context, w *testCluster) (_ results, err error) {
+	s, v, progress := w.settings, w.server, w.progress
 	s.dunlin = v.program
 	c, err := newColony(s, founders, progress)
 	if err != nil {

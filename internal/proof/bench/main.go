@@ -222,7 +222,7 @@ type mode struct {
 
 var modes = []mode{
 	{"healing", "how Dunlin's replicas are kept equal and filled", alone(measureHealing)},
-	{"join", "how a fifth node joins four of Dunlin, and leaves", measureJoins},
+	{"join", "how a fifth node joins four of Dunlin, and leaves", alone(measureJoins)},
 	{"profile", "where the CPU of Dunlin's operations goes", alone(measureProfiles)},
 	{"growth", "how the cost of an operation grows with keys and others, by default up to 2,000,000 keys", growthOf},
 	{"frozen", "what clients of two nodes of Dunlin feel while the third stands still", alone(measureFrozen)},
@@ -232,8 +232,8 @@ var modes = []mode{
 	{"batches", "what a record costs in a batch of Dunlin, beside a transaction of etcd", measureBatches},
 	{"counters", "what increments of many keys and of one cost Dunlin, beside its PUT and etcd's transactions", alone(measureCounters)},
 	{"strong", "what a strong bucket costs, and the loss of its busiest node, beside quorums and etcd", alone(measureStrong)},
-	{"regions", "what the distance to other regions costs, and how fast a region catches up; needs root", measureRegions},
-	{"members", "how a cluster of this `number` of nodes starts, serves, lists, grows and loses a node", measureMembers},
+	{"regions", "what the distance to other regions costs, and how fast a region catches up; needs root", alone(measureRegions)},
+	{"members", "how a cluster of this `number` of nodes starts, serves, lists, grows and loses a node", alone(measureMembers)},
 }
 
 // mode is what is asked for.

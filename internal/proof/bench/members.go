@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
@@ -37,16 +36,8 @@ type step struct {
 // crowd is a colony with many founders.
 type crowd struct{ *colony }
 
-func measureMembers(ctx context.Context, s settings, progress io.Writer) (_ results, err error) {
-	remove, err := s.ownData()
-	if err != nil {
-		return nil, err
-	}
-	defer remove()
-	v, err := dunlin(ctx, s)
-	if err != nil {
-		return nil, err
-	}
+func measureMembers(ctx context.Context, w *testCluster) (_ results, err error) {
+	s, v, progress := w.settings, w.server, w.progress
 	s.dunlin = v.program
 	colony, err := newColony(s, s.Members, progress)
 	if err != nil {

@@ -45,16 +45,8 @@ type caughtUp struct {
 	Seconds float64 `json:"seconds"`
 }
 
-func measureRegions(ctx context.Context, s settings, progress io.Writer) (_ results, err error) {
-	remove, err := s.ownData()
-	if err != nil {
-		return nil, err
-	}
-	defer remove()
-	v, err := dunlin(ctx, s)
-	if err != nil {
-		return nil, err
-	}
+func measureRegions(ctx context.Context, w *testCluster) (_ results, err error) {
+	s, v, progress := w.settings, w.server, w.progress
 	ours, err := startCities(v.program, filepath.Join(s.data, "regions"), func(city string) []string { return []string{"--region", city} })
 	if err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ type testCluster struct {
 	progress io.Writer
 }
 
-// alone gives f a cluster, which f starts by launch or start, and ends it.
+// alone gives f a cluster, which f starts by launch or start, and ends it. f may instead run its own nodes with the cluster's program.
 func alone(f func(context.Context, *testCluster) (results, error)) func(context.Context, settings, io.Writer) (results, error) {
 	return func(ctx context.Context, s settings, progress io.Writer) (_ results, err error) {
 		remove, err := s.ownData()
