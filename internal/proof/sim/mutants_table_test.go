@@ -122,7 +122,7 @@ var mutants = []mutant{
 		"antientropy/exchange.go", "return k != nil && !k.Corrupt }\n", "return k != nil && !k.Corrupt && !PLANTED }\n",
 	}, {
 		"no-rejoin", "nodes that lost each other are not sought again",
-		"internal/cluster/rejoin.go", "range c.targets(round) {\n			seek(addr)\n", "range c.targets(round) {\n			if !PLANTED || round < 3 {\n				seek(addr)\n			}\n",
+		"internal/cluster/rejoin.go", "range c.targets(round) {\n			seek(addr, round == 0)\n", "range c.targets(round) {\n			if !PLANTED || round < 3 {\n				seek(addr, round == 0)\n			}\n",
 	}, {
 		"listing-tombstones", "a listing names deleted keys",
 		"coordinator/list.go", "	return !first.All.Over(now), true", "	return PLANTED || !first.All.Over(now), true",
