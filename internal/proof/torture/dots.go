@@ -2,11 +2,13 @@ package torture
 
 import (
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 )
@@ -67,9 +69,17 @@ func (w *dotWatch) look(key, text string) {
 	}
 }
 
-// note compares a sibling with what its dot stood for before: size, type, time, and whether it is deleted.
+// requestDots is how the text of a request's own dot begins. Two coordinators may mint that dot, each by its own clock, and a merge
+// keeps the later stamp and expiry.
+var requestDots = hex.EncodeToString([]byte("request\x00"))
+
+// note compares a sibling with what its dot stood for before: size, type, whether it is deleted, and the times of a node's dot.
 func (w *dotWatch) note(key string, sibling map[string]any) {
 	sibling = maps.Clone(sibling)
+	if strings.HasPrefix(fmt.Sprint(sibling["dot"]), requestDots) {
+		delete(sibling, "modified")
+		delete(sibling, "expires")
+	}
 	dot := fmt.Sprintf("%s %v", key, sibling["dot"])
 	delete(sibling, "dot")
 	is := fmt.Sprint(sibling) // sorted by name

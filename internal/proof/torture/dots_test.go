@@ -1,6 +1,10 @@
 package torture
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/dunlindb/dunlin/vclock"
+)
 
 // The watch finds what it is for.
 func TestDotWatch(t *testing.T) {
@@ -21,5 +25,30 @@ func TestDotWatch(t *testing.T) {
 	w.look("k", `{"replicas":`)
 	if len(w.violations) != 3 || w.seen["k a.3"] == "" {
 		t.Errorf("%q, want three violations; seen %v", w.violations, w.seen)
+	}
+}
+
+// Two coordinators may mint one request under the request's own dot, each by its own clock.
+func TestCopiesOfOneRequestDifferOnlyInTime(t *testing.T) {
+	own := vclock.Dot{Actor: vclock.Actor{Node: [16]byte{'r', 'e', 'q', 'u', 'e', 's', 't'}}, Counter: 1}.String()
+	minted := vclock.Dot{Actor: vclock.Actor{Node: [16]byte{1}}, Counter: 1}.String()
+	for _, c := range []struct {
+		dot, field string
+		violations int
+	}{
+		{own, "modified", 0},
+		{own, "expires", 0},
+		{own, "size", 1},
+		{own, "content_type", 1},
+		{own, "deleted", 1},
+		{minted, "modified", 1},
+		{minted, "expires", 1},
+	} {
+		w := &dotWatch{seen: map[string]string{}}
+		w.note("k", map[string]any{"dot": c.dot, c.field: 1})
+		w.note("k", map[string]any{"dot": c.dot, c.field: 2})
+		if len(w.violations) != c.violations {
+			t.Errorf("%s of %s differs: got %q, want %d violations", c.field, c.dot, w.violations, c.violations)
+		}
 	}
 }
