@@ -25,10 +25,15 @@ type answer struct {
 type getCore struct {
 	r, pr    int // replicas to hear, and how many of them must be primaries
 	replicas []getReplica
-	// objects holds, by digest, every different copy that was seen.
-	objects map[vclock.Digest]vclock.Object
+	// objects holds every different copy that was seen. There is nearly always one, so a map would only cost.
+	objects []digested
 	// round is the earliest reap round in which one was read. A replica that is read twice may be in a later one by then.
 	round uint64
+}
+
+type digested struct {
+	digest vclock.Digest
+	object vclock.Object
 }
 
 type getReplica struct {
@@ -45,9 +50,7 @@ type getReplica struct {
 
 // newGetCore reads from candidates, which are in the order in which they should be asked.
 func newGetCore(r int, candidates []ring.NodeID) *getCore {
-	c := &getCore{
-		r: r, replicas: make([]getReplica, len(candidates)), objects: make(map[vclock.Digest]vclock.Object, 1), round: math.MaxUint64,
-	}
+	c := &getCore{r: r, replicas: make([]getReplica, len(candidates)), round: math.MaxUint64}
 	for i, id := range candidates {
 		c.replicas[i].node = id
 	}
@@ -58,15 +61,38 @@ func (c *getCore) addAnswer(i int, a answer) {
 	if a.digest == (vclock.Digest{}) {
 		a.hasObject = true // nothing held: there is no more to fetch
 	}
-	if a.hasObject {
-		o := a.object
-		if same := c.objects[a.digest]; len(same.Retired) > 0 { // a digest does not cover the notes
-			o = vclock.Merge(o, same)
-		}
-		c.objects[a.digest] = o
+	switch same := c.object(a.digest); {
+	case !a.hasObject:
+	case same == nil:
+		c.objects = append(c.objects, digested{a.digest, a.object})
+	case len(same.Retired) > 0: // a digest does not cover the notes
+		*same = vclock.Merge(a.object, *same)
+	default:
+		*same = a.object
 	}
 	c.replicas[i].state, c.replicas[i].answer = acked, a
 	c.round = min(c.round, a.round)
+}
+
+// object returns the copy with that digest, or nil if none was seen.
+func (c *getCore) object(d vclock.Digest) *vclock.Object {
+	for i := range c.objects {
+		if c.objects[i].digest == d {
+			return &c.objects[i].object
+		}
+	}
+	return nil
+}
+
+// known reports whether the object that a replica has named is known.
+func (c *getCore) known(r *getReplica) bool { return c.object(r.answer.digest) != nil }
+
+// contextOf returns the context of a replica's object. It is empty if the object is not known.
+func (c *getCore) contextOf(r *getReplica) vclock.VersionVector {
+	if o := c.object(r.answer.digest); o != nil {
+		return o.Context
+	}
+	return nil
 }
 
 func (c *getCore) addFailure(i int, f failure) {
@@ -89,8 +115,7 @@ func (c *getCore) whole(i int) bool {
 // told reports whether replica i's answer is complete, and its object known.
 func (c *getCore) told(i int) bool {
 	r := &c.replicas[i]
-	_, known := c.objects[r.answer.digest]
-	return r.state == acked && !r.answer.incomplete && known
+	return r.state == acked && !r.answer.incomplete && c.known(r)
 }
 
 // heard counts the replicas whose answers are whole. Fallbacks that hold hints count for as many primaries as are
@@ -167,9 +192,8 @@ func (c *getCore) awaitsAnyone() bool {
 	fallbacks, awaited := false, false
 	for i := range c.replicas {
 		r := &c.replicas[i]
-		_, known := c.objects[r.answer.digest]
 		fallbacks = fallbacks || r.fallback
-		awaited = awaited || r.state == pending || r.state == acked && !known
+		awaited = awaited || r.state == pending || r.state == acked && !c.known(r)
 	}
 	return fallbacks && awaited
 }
@@ -179,8 +203,7 @@ func (c *getCore) awaitsAnyone() bool {
 func (c *getCore) waiting() (all, primaries int) {
 	for i := range c.replicas {
 		r := &c.replicas[i]
-		_, known := c.objects[r.answer.digest]
-		if r.asked && (r.state == pending || r.state == acked && !r.answer.incomplete && !known) {
+		if r.asked && (r.state == pending || r.state == acked && !r.answer.incomplete && !c.known(r)) {
 			all++
 			if !r.fallback {
 				primaries++
@@ -238,7 +261,7 @@ func (c *getCore) unfetched() []int {
 	var out []int
 	for i := range c.replicas {
 		r := &c.replicas[i]
-		if _, known := c.objects[r.answer.digest]; r.state == acked && !known && !r.fetching {
+		if r.state == acked && !c.known(r) && !r.fetching {
 			out = append(out, i)
 		}
 	}
@@ -258,8 +281,8 @@ func (c *getCore) quiet() bool {
 
 // merged is the union of all that was heard, and the earliest reap round in which a part of it was read.
 func (c *getCore) merged() (m vclock.Object, round uint64) {
-	for _, o := range c.objects {
-		m = vclock.Merge(m, o)
+	for i := range c.objects {
+		m = vclock.Merge(m, c.objects[i].object)
 	}
 	return m, c.round
 }
@@ -272,7 +295,7 @@ func (c *getCore) torn(merged vclock.Object) bool {
 		if r.state != acked || r.answer.round == c.round {
 			continue
 		}
-		own := c.objects[r.answer.digest].Context
+		own := c.contextOf(r)
 		if slices.ContainsFunc(merged.Siblings, func(s vclock.Sibling) bool { return !own.Covers(s.Dot) }) {
 			return true
 		}

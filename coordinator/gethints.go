@@ -99,8 +99,7 @@ func (s *getShell) giveUp() {
 	wished := s.wishes()
 	for i := range s.core.replicas {
 		r := &s.core.replicas[i]
-		_, known := s.core.objects[r.answer.digest]
-		awaited := r.asked && r.state == pending || r.state == acked && !known
+		awaited := r.asked && r.state == pending || r.state == acked && !s.core.known(r)
 		if r.fallback && r.state == pending || awaited && wished {
 			s.failed(i, failure{word: wordTimeout, detail: "no answer in the time that the read had for it"})
 		}

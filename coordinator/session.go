@@ -169,7 +169,7 @@ func (s *getShell) mayLack(o vclock.Object) (late int) {
 			for i := range s.core.replicas {
 				r := &s.core.replicas[i]
 				whole := !r.fallback && r.state == acked && !r.answer.incomplete
-				if whole && ring.IsPrimary(p, r.node) && s.core.objects[r.answer.digest].Context.Covers(x.Dot) {
+				if whole && ring.IsPrimary(p, r.node) && s.core.contextOf(r).Covers(x.Dot) {
 					if n--; r.answer.everywhere {
 						n = 0
 						break
