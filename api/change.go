@@ -83,7 +83,7 @@ func (wr *write) takeChange(o operation) *web.Problem {
 
 // changeForms say how to change a key of each type.
 var changeForms = map[crdt.Type]string{
-	"":            `write a whole value with PUT, or first give the bucket a type: PUT /buckets/{bucket} with {"type":…}`,
+	"":            `write a whole value with PUT (curl -X PUT; -d alone sends a POST), or first give the bucket a type: PUT /buckets/{bucket} with {"type":…}`,
 	crdt.Counter:  `send POST with ?add=5 in the URL, or "add":5 in a batch`,
 	crdt.Set:      `send POST with {"add":["a"],"remove":["b"]}, or these fields in a batch`,
 	crdt.Document: `send PATCH with {"name":1}, or "patch":{"name":1} in a batch`,

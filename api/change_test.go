@@ -179,6 +179,7 @@ func TestBadChangesAreRefused(t *testing.T) {
 	}{
 		{"POST /kv/b/k?add=1", "", "", 400, "wrong-change", "has no type"},
 		{"POST /kv/b/k", "x", "Content-Type: image/png", 400, "wrong-change", "with PUT"},
+		{"POST /kv/b/k", "apples", "", 400, "wrong-change", "curl -X PUT"}, // curl -d apples
 		{"PATCH /kv/b/k", "{}", "", 400, "wrong-change", "has no type"},
 		{"POST /kv/counter/k", "add=5", "", 400, "wrong-change", "?add=5"},
 		{"POST /kv/set/k?add=red", "", "", 400, "wrong-change", `{"add":["a"]`},
