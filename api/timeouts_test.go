@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/dunlindb/dunlin/api/apitest"
@@ -152,24 +153,28 @@ func TestWorkLongerThanTheBodyTimeout(t *testing.T) {
 
 // A client that looks for an answer only after it has sent everything is told what was wrong.
 func TestTooLargeSentWhole(t *testing.T) {
-	w := newWorld(t, Options{})
-	addr := w.serve(t, server.Options{})
-	c := apitest.Dial(t, addr)
-	r := bufio.NewReader(c)
-	for range 2 {
-		apitest.Send(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 10485760\r\n\r\n"+strings.Repeat("x", 10<<20))
-		if res := apitest.Receive(t, r); res.StatusCode != 413 {
-			t.Errorf("%d, want 413", res.StatusCode)
+	synctest.Test(t, func(t *testing.T) { // the node reads on for a limited time, which a busy machine could use up
+		listener, srv := apitest.NewPipes(), server.New(server.Options{}, newWorld(t, Options{}).handler)
+		go srv.Serve(listener)
+		defer srv.Close()
+		c := listener.Dial()
+		defer c.Close()
+		r := bufio.NewReader(c)
+		for range 2 {
+			apitest.Send(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 10485760\r\n\r\n"+strings.Repeat("x", 10<<20))
+			if res := apitest.Receive(t, r); res.StatusCode != 413 {
+				t.Errorf("%d, want 413", res.StatusCode)
+			}
 		}
-	}
-	apitest.Send(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\na00000\r\n"+strings.Repeat("x", 10<<20)+"\r\n0\r\n\r\n")
-	if res := apitest.Receive(t, r); res.StatusCode != 413 {
-		t.Errorf("chunked: %d, want 413", res.StatusCode)
-	}
-	apitest.Send(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nv")
-	if res := apitest.Receive(t, r); res.StatusCode != 204 {
-		t.Errorf("the next request on the connection: %d", res.StatusCode)
-	}
+		apitest.Send(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\na00000\r\n"+strings.Repeat("x", 10<<20)+"\r\n0\r\n\r\n")
+		if res := apitest.Receive(t, r); res.StatusCode != 413 {
+			t.Errorf("chunked: %d, want 413", res.StatusCode)
+		}
+		apitest.Send(t, c, "PUT /kv/b/k HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nv")
+		if res := apitest.Receive(t, r); res.StatusCode != 204 {
+			t.Errorf("the next request on the connection: %d", res.StatusCode)
+		}
+	})
 }
 
 // A client that closes its sending side after the request, as nc -N does, is answered.
