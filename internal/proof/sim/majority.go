@@ -99,7 +99,8 @@ func (w *world) wisest() (wisest *member, err error) {
 	return wisest, nil
 }
 
-// memberOf is a machine that is a member of the newest layout that a node knows, that one if it is: who leaves forces nothing.
+// memberOf returns a machine that is a member of the newest layout that m knows, m itself if possible. A node that leaves may force a
+// removal only if no member is left.
 func (w *world) memberOf(m *member) (*member, error) {
 	all, err := w.membersBy(m)
 	if err != nil {
@@ -113,6 +114,9 @@ func (w *world) memberOf(m *member) (*member, error) {
 		if in[o.id()] {
 			return o, nil
 		}
+	}
+	if slices.ContainsFunc(all, func(x memberDoc) bool { return x.ID == m.id() && x.State == "leaving" }) {
+		return m, nil
 	}
 	return nil, fmt.Errorf("no member that %s knows is left", m.name)
 }
