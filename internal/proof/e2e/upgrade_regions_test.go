@@ -76,12 +76,14 @@ func TestUpgradeToRegionsAndLoseOne(t *testing.T) {
 		f.signal(p, syscall.SIGKILL)
 	}
 	inEast.work()
-	until(t, time.Minute, "status shows that west is gone", func() error {
-		if out, err := f.dunlin("status", "--url", east[0].url("")); err != nil || !strings.Contains(out, "west    3       0/3") {
-			return errors.Join(err, errors.New(out))
-		}
-		return nil
-	})
+	for _, p := range east { // a survivor that still takes a lost node for alive refuses the removal
+		until(t, time.Minute, "status shows that west is gone", func() error {
+			if out, err := f.dunlin("status", "--url", p.url("")); err != nil || !strings.Contains(out, "west    3       0/3") {
+				return errors.Join(err, errors.New(out))
+			}
+			return nil
+		})
+	}
 	f.operate(east[0], "remove", "n7", "n8", "n9", "--force")
 	f.settledAt(3, east...)
 	inEast.work()
