@@ -184,7 +184,8 @@ func TestADroppedBucketStaysEmpty(t *testing.T) {
 	drop("plain", "cache", "counters", "sets", "documents", "locks")
 	f.start(f.nodes[2])
 	f.ready(f.nodes...)
-	if code, stdout, stderr := run(t, nil, "repair", "--url", c.Endpoints()[2]); code != 0 {
+	// On a busy machine, the repair of 2,048 partitions takes over a minute.
+	if code, stdout, stderr := runWithin(t, 4*time.Minute, nil, "repair", "--url", c.Endpoints()[2]); code != 0 {
 		t.Fatal(stdout, stderr)
 	}
 	for name := range backedUp {

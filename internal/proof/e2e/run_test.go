@@ -12,7 +12,13 @@ import (
 // run runs the program to its end and returns its exit code and what it printed.
 func run(t *testing.T, env []string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute) // ends a command that hangs; a repair may take over a minute
+	return runWithin(t, time.Minute, env, args...)
+}
+
+// runWithin is run with another time limit.
+func runWithin(t *testing.T, limit time.Duration, env []string, args ...string) (code int, stdout, stderr string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	var out, errs bytes.Buffer
 	cmd := exec.CommandContext(ctx, binary, args...)
