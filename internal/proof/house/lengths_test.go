@@ -11,11 +11,29 @@ import (
 func TestPagesStayShort(t *testing.T) {
 	for page, limit := range map[string]int{
 		"README.md":            600,
-		"CHANGELOG.md":         800,
 		"docs/consistency.md":  1300,
 		"docs/known-limits.md": 2800,
 	} {
 		checkWords(t, page, limit)
+	}
+}
+
+// The changelog grows with each release, so its limit is for one release.
+func TestEachReleaseInTheChangelogStaysShort(t *testing.T) {
+	const limit = 800
+	text, err := os.ReadFile("../../../CHANGELOG.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	releases := strings.Split(string(text), "\n## ")[1:]
+	if len(releases) < 4 {
+		t.Errorf("found only %d releases", len(releases))
+	}
+	for _, release := range releases {
+		if n := len(strings.Fields(release)); n > limit {
+			name, _, _ := strings.Cut(release, "\n")
+			t.Errorf("CHANGELOG.md has %d words under %q, at most %d", n, name, limit)
+		}
 	}
 }
 
