@@ -20,7 +20,7 @@ import (
 // python is the interpreter for which Debian installs requests.
 const python = "/usr/bin/python3"
 
-// TestProxies puts real proxies in front of a cluster, configured as docs/deployment.md says, and runs ordinary clients through them.
+// TestProxies puts real proxies in front of a cluster, configured as docs/load-balancers.md says, and runs ordinary clients through them.
 func TestProxies(t *testing.T) {
 	heavy(t)
 	need(t, "proxies", errors.Join(installed("nginx"), installed("haproxy"), installed("curl"), exec.Command(python, "-c", "import requests").Run()))
@@ -49,10 +49,10 @@ func TestProxies(t *testing.T) {
 	}
 }
 
-// manualBlock returns the block of code in docs/deployment.md that contains a text.
+// manualBlock returns the block of code in docs/load-balancers.md that contains a text.
 func manualBlock(t *testing.T, text string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/deployment.md")
+	page, err := os.ReadFile("../../../docs/load-balancers.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func manualBlock(t *testing.T, text string) string {
 			return block[1]
 		}
 	}
-	t.Fatalf("docs/deployment.md has no block with %q", text)
+	t.Fatalf("docs/load-balancers.md has no block with %q", text)
 	return ""
 }
 
