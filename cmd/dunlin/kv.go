@@ -200,11 +200,18 @@ func quoteArg(s string) string {
 // printJSON writes an object in the form of the HTTP interface.
 func printJSON(w io.Writer, o *client.Object) error {
 	return json.NewEncoder(w).Encode(struct {
-		Context  string        `json:"context"`
-		Node     string        `json:"node,omitempty"`
-		Acks     string        `json:"acks,omitempty"`
+		versionJSON
 		Siblings []siblingJSON `json:"siblings"`
-	}{o.Context, o.Node, o.Acks, siblingsJSON(o.Siblings)})
+	}{versionJSON{o.Context, o.ETag, o.Fence, o.Node, o.Acks}, siblingsJSON(o.Siblings)})
+}
+
+// versionJSON is what the JSON of a read and of a write share.
+type versionJSON struct {
+	Context string `json:"context"`
+	ETag    string `json:"etag,omitempty"`
+	Fence   uint64 `json:"fence,omitempty"`
+	Node    string `json:"node,omitempty"`
+	Acks    string `json:"acks,omitempty"`
 }
 
 type siblingJSON struct {

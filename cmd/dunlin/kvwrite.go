@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -30,15 +31,20 @@ func (o acking) options(t target) client.Write {
 
 // writing are the flags that put and rm share.
 type writing struct {
-	acking  `embed:""`
-	Context string `placeholder:"TOKEN" help:"Replace exactly what was read with this context."`
-	ID      string `name:"idempotency-key" placeholder:"TEXT" help:"Name of this write: sent again within an hour, and before 64 later writes of the key, it has no second effect."`
+	acking     `embed:""`
+	conditions `embed:""`
+	Context    *string `placeholder:"TOKEN" help:"Replace exactly what was read with this context."`
+	ID         string  `name:"idempotency-key" placeholder:"TEXT" help:"Name of this write: sent again within an hour, and before 64 later writes of the key, it has no second effect."`
 }
 
-func (o writing) options(t target) client.Write {
+func (o writing) options(t target) (client.Write, error) {
 	opt := o.acking.options(t)
-	opt.Context, opt.IdempotencyKey = o.Context, o.ID
-	return opt
+	opt.IdempotencyKey = o.ID
+	if o.Context != nil {
+		opt.Context = *o.Context
+	}
+	err := o.apply(&opt)
+	return opt, err
 }
 
 // lifetime checks the flag --ttl. It returns 0 if the flag was not given.
@@ -57,17 +63,44 @@ type kvPut struct {
 	Value       *string `arg:"" optional:"" help:"The value, or - for stdin."`
 	File        string  `type:"path" placeholder:"FILE" help:"Take the value from this file."`
 	writing     `embed:""`
+	IfAbsent    bool           `help:"Only if the key has no value."`
 	R           string         `name:"r" placeholder:"1..N|one|local|quorum|all" help:"Replicas to hear from in the read before the write."`
 	Blind       bool           `help:"Do not read first: what is there stays beside the new value (siblings), unless the bucket says otherwise."`
 	TTL         *time.Duration `name:"ttl" placeholder:"DURATION" help:"The value expires after this, e.g. 30s, 24h."`
 	Replace     bool           `help:"Replace what the node sees, in one request instead of two. Needs nodes that know replace=true."`
 	ContentType string         `placeholder:"TYPE" help:"Content type of the value. Without it text/plain or application/octet-stream."`
+	Output      string         `enum:"text,json" default:"text" short:"o" placeholder:"text|json" help:"How to print the result. JSON has the new ETag."`
 }
 
 // Help is shown below the flags of put.
 func (kvPut) Help() string {
 	return `The key is read first and its context sent with the write, so that the write replaces what is there,
-several concurrent values, too. A value that another client writes meanwhile is not lost: both stay.`
+several concurrent values, too. A value that another client writes meanwhile is not lost: both stay.` + conditionHelp
+}
+
+// writeOptions checks the flags, and returns the options for writing value.
+func (c *kvPut) writeOptions(value []byte) (client.Write, error) {
+	opt, err := c.options(c.target)
+	if err != nil {
+		return opt, err
+	}
+	switch {
+	case c.Replace && (c.Blind || opt.Context != ""):
+		return opt, errors.New("--replace excludes --blind and --context")
+	case c.IfMatch != nil && c.IfAbsent:
+		return opt, errors.New("--if-match needs a value and --if-absent needs none; give one of them")
+	case c.IfMatch != nil && (c.Blind || c.R != ""):
+		return opt, errors.New("--if-match excludes --blind and --r: the node reads the key, with the bucket's r")
+	}
+	opt.ContentType, opt.Replace = c.ContentType, c.Replace
+	if opt.ContentType == "" && isText(value) {
+		opt.ContentType = "text/plain; charset=utf-8"
+	}
+	if c.IfAbsent {
+		opt.IfNoneMatch = "*"
+	}
+	opt.TTL, err = lifetime(c.TTL)
+	return opt, err
 }
 
 // Run reads the key unless told not to, and writes it.
@@ -76,24 +109,19 @@ func (c *kvPut) Run(ctx context.Context, s *streams) error {
 	if err != nil {
 		return err
 	}
+	opt, err := c.writeOptions(value)
+	if err != nil {
+		return err
+	}
 	b, ctx, cancel, err := c.open(ctx)
 	if err != nil {
 		return err
 	}
 	defer cancel()
-	opt := c.options(c.target)
-	opt.ContentType = c.ContentType
-	if opt.TTL, err = lifetime(c.TTL); err != nil {
-		return err
-	}
-	if opt.ContentType == "" && isText(value) {
-		opt.ContentType = "text/plain; charset=utf-8"
-	}
-	if opt.Replace = c.Replace; c.Replace && (c.Blind || c.Context != "") {
-		return errors.New("--replace excludes --blind and --context")
-	}
 	replaced := 0
-	if !c.Blind && !c.Replace && c.Context == "" {
+	// An ETag or a context names what the write replaces. An empty context names nothing.
+	named := c.Context != nil || opt.IfMatch != "" && opt.IfMatch != "*"
+	if !c.Blind && !c.Replace && !named {
 		o, err := b.Get(ctx, c.Key, client.Read{R: c.R, Strict: c.Strict, Timeout: c.Timeout})
 		if err != nil && !errors.Is(err, client.ErrNotFound) {
 			return c.readFailed(err)
@@ -102,11 +130,14 @@ func (c *kvPut) Run(ctx context.Context, s *streams) error {
 			opt.Context, replaced = o.Context, len(o.Siblings)
 		}
 	}
-	w, err := b.Put(ctx, c.Key, value, opt)
+	w, err := c.send(ctx, opt, func(ctx context.Context) (*client.Written, error) { return b.Put(ctx, c.Key, value, opt) })
 	if err != nil {
-		return c.named(err)
+		return err
 	}
 	trace(s.err, w.Trace)
+	if c.Output == "json" {
+		return json.NewEncoder(s.out).Encode(versionJSON{w.Context, w.ETag, w.Fence, w.Node, w.Acks})
+	}
 	fmt.Fprintf(s.out, "stored %s/%s (%d bytes%s)\n", c.Bucket, c.Key, len(value), by(w))
 	if replaced > 1 {
 		fmt.Fprintf(s.out, "it replaced %d concurrent values\n", replaced)
@@ -120,7 +151,7 @@ func (c *kvPut) Run(ctx context.Context, s *streams) error {
 // readFailed explains a failure of the read before the write. It offers --blind only if the write alone may succeed.
 func (c *kvPut) readFailed(err error) error {
 	advice := ""
-	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status >= http.StatusInternalServerError {
+	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status >= http.StatusInternalServerError && c.IfMatch == nil && !c.IfAbsent {
 		advice = " (--blind writes without reading)"
 	}
 	return fmt.Errorf("%w; this was the read before the write, nothing was written%s", c.named(err), advice)
@@ -172,23 +203,34 @@ func readValue(r io.Reader) ([]byte, error) {
 type kvRm struct {
 	target  `embed:""`
 	writing `embed:""`
+
+	IfAbsent bool `hidden:"" help:"Refused, with the reason."`
 }
 
 // Help is shown below the flags of rm.
 func (kvRm) Help() string {
-	return `Deletes what the answering node sees, or with --context exactly what was read. Deleting an absent key succeeds.`
+	return `Deletes what the answering node sees, or with --context exactly what was read. Deleting an absent key succeeds.` + conditionHelp
 }
 
 // Run deletes one key.
 func (c *kvRm) Run(ctx context.Context, s *streams) error {
+	opt, err := c.options(c.target)
+	switch {
+	case err != nil:
+		return err
+	case c.IfAbsent:
+		return errors.New("rm takes no --if-absent, since an absent key has nothing to delete; --if-match '*' deletes only if there is a value")
+	case c.Context != nil && opt.Context == "":
+		return errors.New("--context is empty, so nothing was deleted; give the context that dunlin kv get -o json shows, or leave the flag out")
+	}
 	b, ctx, cancel, err := c.open(ctx)
 	if err != nil {
 		return err
 	}
 	defer cancel()
-	w, err := b.Delete(ctx, c.Key, c.options(c.target))
+	w, err := c.send(ctx, opt, func(ctx context.Context) (*client.Written, error) { return b.Delete(ctx, c.Key, opt) })
 	if err != nil {
-		return c.named(err)
+		return err
 	}
 	trace(s.err, w.Trace)
 	_, err = fmt.Fprintf(s.out, "deleted %s/%s%s\n", c.Bucket, c.Key, by(w))

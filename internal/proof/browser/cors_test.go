@@ -109,7 +109,10 @@ func TestTheManualsPageWorksWithDev(t *testing.T) {
 	node := fmt.Sprint("http://127.0.0.1:", base+1)
 	_, script, _ := strings.Cut(string(manual), "```js\n")
 	script, _, _ = strings.Cut(strings.ReplaceAll(script, "http://127.0.0.1:8001", node), "```")
-	origin := site(t, page(`<!doctype html><body><script type="module">`+script+`document.body.textContent = 'sto' + 'red';</script>`))
+	// At /refused, the node refuses the write.
+	const spoil = `<script>const send = fetch; onerror = (text) => { document.body.textContent = text; };
+		if (location.pathname === '/refused') fetch = (url, o) => send(o.method ? url + '?ttl=never' : url, o);</script>`
+	origin := site(t, page(`<!doctype html>`+spoil+`<body><script type="module">`+script+`document.body.textContent = 'sto' + 'red';</script>`))
 	run(t, nil, "dev", "--nodes", "1", "--dir", t.TempDir(), "--port-base", fmt.Sprint(base), "--trusted-origins", origin+",https://example.com")
 	awaitReady(t, node)
 	ctx, stop := chromedp.NewContext(newBrowser(t))
@@ -119,6 +122,8 @@ func TestTheManualsPageWorksWithDev(t *testing.T) {
 		b.do(chromedp.Navigate(origin + path))
 		b.await("body", "stored")
 	}
+	b.do(chromedp.Navigate(origin + "/refused"))
+	b.await("body", "never")
 	if got := call(t, "GET", node+"/kv/notes/monday", ""); got != "buy apples\nbuy apples" {
 		t.Errorf("the key holds %q", got)
 	}
