@@ -24,7 +24,9 @@ type strongKey struct {
 	version, fence uint64 // fence 0: absent
 	expires        time.Time
 	keyed          map[string]http.Header
-	// fault, if set, says what happens to a request: "hang", "refuse", "lose" its answer, or nothing.
+	// fault, if set, says what happens to a request: "hang", "refuse", "lose" its answer, or nothing. The answer may
+	// also be "slow", or never come ("mute"). A "late" request takes effect after a second, even if its client has left.
+	// "forget" and "apply and forget" answer retry-forgotten.
 	fault atomic.Pointer[func(*http.Request) string]
 }
 
@@ -43,12 +45,40 @@ func (k *strongKey) bucket(t *testing.T) *Bucket {
 		if fault == "refuse" {
 			return nil, refused()
 		}
-		resp := k.serve(r)
-		if fault == "lose" {
-			return nil, io.ErrUnexpectedEOF
+		if r.URL.Path == "/readyz" {
+			return reply(http.StatusOK, "ok"), nil
 		}
-		return resp, nil
+		return k.answer(r, fault)
 	}).Bucket("s")
+}
+
+func (k *strongKey) answer(r *http.Request, fault string) (*http.Response, error) {
+	forgotten := reply(503, `{"type":"urn:dunlin:problem:retry-forgotten"}`, "Content-Type", "application/problem+json")
+	switch fault {
+	case "forget":
+		return forgotten, nil
+	case "late":
+		served := make(chan *http.Response, 1)
+		time.AfterFunc(time.Second, func() { served <- k.serve(r) })
+		select {
+		case resp := <-served:
+			return resp, nil
+		case <-r.Context().Done():
+			return nil, r.Context().Err()
+		}
+	}
+	resp := k.serve(r)
+	switch fault {
+	case "apply and forget":
+		return forgotten, nil
+	case "lose":
+		return nil, io.ErrUnexpectedEOF
+	case "slow":
+		return resp, sleep(r.Context(), time.Second)
+	case "mute":
+		return nil, sleep(r.Context(), time.Hour)
+	}
+	return resp, nil
 }
 
 func (k *strongKey) fail(f func(*http.Request) string) { k.fault.Store(&f) }
