@@ -40,6 +40,11 @@ func (a *api) admit(rt *route, w *recorder, r *http.Request) *web.Problem {
 	if a.epochs() == nil {
 		return web.NewProblem(http.StatusServiceUnavailable, "not-ready", "no layout is known yet")
 	}
+	if writes(r.Method) && !isForKeys(rt.path) { // a.write checks the writes of keys, when their values have arrived
+		if p := a.refuseAbandoned(r.Context(), false); p != nil {
+			return p
+		}
+	}
 	return a.do(rt, w, r)
 }
 
@@ -101,6 +106,9 @@ func (a *api) enter(w http.ResponseWriter, r *http.Request) (*http.Request, *web
 		return r, a.overloaded("the request waited for three quarters of its timeout, and this node still works on earlier ones")
 	case r.Context().Err() != nil && waited > a.opt.GoneGrace:
 		a.admission.Leave()
+		if writes(r.Method) {
+			return r, a.abandoned()
+		}
 		return r, a.plainFailure(context.Canceled)
 	}
 	if r.ContentLength < 0 || r.ContentLength > maxAhead {

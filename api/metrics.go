@@ -16,9 +16,10 @@ import (
 )
 
 type metrics struct {
-	requests *prometheus.CounterVec
-	seconds  *prometheus.HistogramVec
-	refused  prometheus.Counter
+	requests  *prometheus.CounterVec
+	seconds   *prometheus.HistogramVec
+	refused   prometheus.Counter
+	abandoned prometheus.Counter
 	// anonymous requests pass only where no credentials are required.
 	anonymous prometheus.Counter
 	siblings  prometheus.Histogram
@@ -40,6 +41,9 @@ func newMetrics(reg *prometheus.Registry, q *admission.Queue) (*metrics, error) 
 		refused: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "dunlin_http_refused_total", Help: "Requests refused because too many waited for their turn, or because their own turn came too late.",
 		}),
+		abandoned: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "dunlin_http_abandoned_writes_total", Help: "Writes that were not done because their clients had left. Each write of a batch counts.",
+		}),
 		anonymous: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "dunlin_http_anonymous_total", Help: "Requests without credentials that --access required would refuse.",
 		}),
@@ -60,7 +64,7 @@ func newMetrics(reg *prometheus.Registry, q *admission.Queue) (*metrics, error) 
 	limit := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "dunlin_http_in_flight_limit", Help: "How many requests are worked on at once: --max-in-flight.",
 	}, func() float64 { return float64(q.Slots()) })
-	for _, c := range []prometheus.Collector{m.requests, m.seconds, m.refused, m.anonymous, m.siblings, m.batch, inFlight, waiting, limit} {
+	for _, c := range []prometheus.Collector{m.requests, m.seconds, m.refused, m.abandoned, m.anonymous, m.siblings, m.batch, inFlight, waiting, limit} {
 		if err := reg.Register(c); err != nil {
 			return nil, fmt.Errorf("api: metrics: %w", err)
 		}

@@ -109,11 +109,13 @@ func writes(method string) bool {
 	return method != http.MethodGet && method != http.MethodHead
 }
 
+func isForKeys(path string) bool { return strings.HasPrefix(path, "/kv/") || path == "/batch" }
+
 // serve makes the handler of a path from the path's routes by method, nil for an unknown path. The handler counts each
 // request.
 func (a *api) serve(path string, methods map[string]*route) http.Handler {
 	observed := a.metrics.route(path)
-	forKeys := strings.HasPrefix(path, "/kv/") || path == "/batch"
+	forKeys := isForKeys(path)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		start := time.Now()
 		rec := w.(*recorder) // which outermost has made

@@ -98,7 +98,7 @@ func (a *api) writeOfOperation(o operation, t target, q web.Query) (wr write, p 
 	if _, own := o.params.Get("since"); !own && o.idempotency == nil {
 		wr.Since = nil // that of the URL is for the lines that have an idempotency_key
 	}
-	wr.Delete = o.op == "delete"
+	wr.inBatch, wr.Delete = true, o.op == "delete"
 	if o.idempotency != nil {
 		wr.IdempotencyKey = *o.idempotency
 		if p := checkIdempotencyKey(wr.IdempotencyKey); p != nil {

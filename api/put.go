@@ -23,6 +23,7 @@ type write struct {
 	kv.Write
 	timeout time.Duration
 	session *clientSession // nil: none
+	inBatch bool
 }
 
 // adds reports whether the write adds to a number.
@@ -230,6 +231,9 @@ func (a *api) finish(w http.ResponseWriter, r *http.Request, wr write, done func
 func (a *api) write(ctx context.Context, wr write) (shown, *web.Problem) {
 	if p := wr.checkStrongOptions(); p != nil {
 		return shown{}, p.NothingStored()
+	}
+	if p := a.refuseAbandoned(ctx, wr.inBatch); p != nil {
+		return shown{}, p
 	}
 	ctx, cancel := a.timeouts.Working(ctx, wr.timeout)
 	defer cancel()

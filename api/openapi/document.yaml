@@ -114,7 +114,7 @@ components:
             - 413: `too-large`; 415: `media-type`; 416: `range`; 417: `expectation`; 431: `header-too-large`
             - 422: `idempotency-key-reused`, `overflow`
             - 500: `internal`; 501: `not-implemented`; 502: `member`
-            - 503: `quorum-unavailable`, `replica-corrupt`, `overloaded`, `not-ready`, `membership`, `retry-forgotten`, `stamp-ahead`
+            - 503: `quorum-unavailable`, `replica-corrupt`, `overloaded`, `not-ready`, `cancelled`, `membership`, `retry-forgotten`, `stamp-ahead`
             - 504: `quorum-timeout`, `timeout`
             - 507: `disk-full`
         title: {type: string}

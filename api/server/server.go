@@ -10,6 +10,8 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/freeze"
 )
 
 const (
@@ -43,13 +45,14 @@ func (o Options) withDefaults() Options {
 // Server is an [http.Server] with the limits of Options.
 type Server struct {
 	*http.Server
-	limit *connLimit
+	limit   *connLimit
+	freezes *freeze.Detector
 }
 
 // New returns a server that listens nowhere yet.
 func New(opt Options, h http.Handler) *Server {
 	opt = opt.withDefaults()
-	s := &Server{limit: newConnLimit(opt.MaxConns, opt.WriteTimeout), Server: &http.Server{
+	s := &Server{limit: newConnLimit(opt.MaxConns, opt.WriteTimeout), freezes: freeze.New(), Server: &http.Server{
 		Handler:           withoutExpired(withStreamDeadlines(h, opt.WriteTimeout)),
 		ReadHeaderTimeout: opt.HeaderTimeout,
 		IdleTimeout:       opt.IdleTimeout,
@@ -60,20 +63,26 @@ func New(opt Options, h http.Handler) *Server {
 		},
 		ErrorLog: log.New(serverLog{}, "", 0),
 	}}
-	s.ConnState = s.limit.track
+	s.ConnState, s.ConnContext = s.limit.track, s.withCaller
 	answerUnread(s.Server)
 	return s
 }
 
 // Serve answers the listener's clients until Shutdown or Close, and then returns [http.ErrServerClosed]. It is called once.
 func (s *Server) Serve(l net.Listener) error {
-	return s.Server.Serve(&answeredListener{s.limit.listener(l)})
+	return s.serve(&answeredListener{s.limit.listener(l)})
 }
 
 // ServeTLS is Serve over TLS. Both may run at once, and share the limit of connections. A handler finds a client's valid certificate
 // in the request's TLS.VerifiedChains.
 func (s *Server) ServeTLS(l net.Listener, config *tls.Config) error {
-	return s.Server.Serve(tls.NewListener(s.limit.listener(l), config))
+	return s.serve(tls.NewListener(s.limit.listener(l), config))
+}
+
+func (s *Server) serve(l net.Listener) error {
+	s.freezes.Start()
+	defer s.freezes.Stop()
+	return s.Server.Serve(l)
 }
 
 // Shutdown stops the server gracefully. It waits one second for the first request of a connection, where [http.Server] waits five:

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"net/http"
 	"time"
 
@@ -17,11 +18,14 @@ func withStreamDeadlines(next http.Handler, stall time.Duration) http.Handler {
 	most := stall + web.BodyTimeout + web.MaxTimeout
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor == 2 {
-			w = &stream{w, most}
+			w, r = &stream{w, most}, r.WithContext(context.WithValue(r.Context(), streamKey{}, true))
 		}
 		next.ServeHTTP(w, r)
 	})
 }
+
+// streamKey marks the context of an HTTP/2 request.
+type streamKey struct{}
 
 // stream writes an HTTP/2 answer.
 type stream struct {

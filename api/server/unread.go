@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
@@ -19,7 +20,9 @@ func answerUnread(s *http.Server) {
 	next := s.ConnState
 	s.ConnState = func(c net.Conn, state http.ConnState) {
 		if own, ok := c.(*answeredConn); ok {
+			own.mu.Lock()
 			own.first = true // the state never changes within an answer
+			own.mu.Unlock()
 			c = own.Conn
 		}
 		next(c, state)
@@ -40,13 +43,34 @@ func (l *answeredListener) Accept() (net.Conn, error) {
 // answeredConn replaces net/http's own refusals by problems.
 type answeredConn struct {
 	net.Conn
+
+	mu    sync.Mutex
 	first bool // the next Write begins the answer to a request
+	early bool // beginAnswer has sent the first byte of the next Write
+}
+
+// beginAnswer sends the byte with which every answer begins, unless the present answer has begun. It reports whether it did so.
+func (c *answeredConn) beginAnswer() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.first {
+		return false
+	}
+	c.first, c.early = false, true
+	_, _ = c.Conn.Write([]byte{'H'}) // after an error, the rest of the answer fails as well
+	return true
 }
 
 // Write passes a handler's answer on unchanged.
 func (c *answeredConn) Write(b []byte) (int, error) {
-	first := c.first
-	c.first = false
+	c.mu.Lock()
+	first, early := c.first, c.early
+	c.first, c.early = false, false
+	c.mu.Unlock()
+	if early { // net/http writes no empty b
+		n, err := c.Conn.Write(b[1:])
+		return n + 1, err
+	}
 	if first {
 		if p := problemOfServer(b); p != nil {
 			return len(b), c.refuse(p)

@@ -202,6 +202,7 @@ func (in *inbound) finish(id uint64) {
 func (in *inbound) serve(j *job) {
 	defer in.t.gate.leave(j.size)
 	defer in.finish(j.frame.id)
+	in.t.freezes.Settle() // after a freeze, the reader must first reach the cancel frames behind the old requests
 	if j.ctx.Err() != nil {
 		return // expired or cancelled while it waited to run: nobody wants the answer
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/freeze"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -103,6 +104,7 @@ type Transport struct {
 	early    map[string]peer.FastHandler
 	gate     *gate
 	workers  *workers
+	freezes  *freeze.Detector
 
 	ctx     context.Context // ends when Close begins: listening, dials, handshakes, the watcher
 	stop    context.CancelFunc
@@ -133,6 +135,7 @@ func New(o Options) (*Transport, error) {
 		handlers: make(map[string]peer.Handler),
 		early:    make(map[string]peer.FastHandler),
 		gate:     newGate(o.MaxServing, maxServingFrames*int64(o.MaxFrame)),
+		freezes:  freeze.New(),
 		peers:    make(map[ring.NodeID]*remote),
 		sessions: make(map[*session]struct{}),
 		inbounds: make(map[ring.NodeID]*inbound),
@@ -174,6 +177,7 @@ func (t *Transport) Start(ctx context.Context) error {
 	t.listener, t.started = l, true
 	t.wg.Go(func() { t.accept(l) })
 	t.wg.Go(t.watch)
+	t.freezes.Start()
 	return nil
 }
 
@@ -271,6 +275,7 @@ func (t *Transport) Close() error {
 	l, peers := t.listener, t.peers
 	t.mu.Unlock()
 	t.stop()
+	t.freezes.Stop()
 	if l != nil {
 		_ = l.Close()
 	}

@@ -29,6 +29,7 @@ var floors = map[string]int{
 	"internal/proof/loadgen":    0, // measures any server, ours over HTTP
 	"internal/version":          0,
 	"internal/vitals":           0,
+	"internal/freeze":           0,
 	"internal/proof/browser":    0, // in a module of its own
 	"internal/proof/openapi":    0, // in a module of its own
 	"internal/fleet":            0, // runs processes

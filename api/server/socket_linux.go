@@ -1,0 +1,20 @@
+package server
+
+import "golang.org/x/sys/unix"
+
+// inspect returns the state of a socket, or the zero state if the kernel does not report it.
+func inspect(fd uintptr) socketState {
+	fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
+	for {
+		if _, err := unix.Poll(fds, 0); err != unix.EINTR {
+			break
+		}
+	}
+	return socketState{ended: fds[0].Revents&unix.POLLRDHUP != 0, reset: fds[0].Revents&(unix.POLLHUP|unix.POLLERR) != 0}
+}
+
+// unacked reports whether the other machine has yet to acknowledge something that was sent.
+func unacked(fd uintptr) bool {
+	n, err := unix.IoctlGetUint32(int(fd), unix.SIOCOUTQ)
+	return err == nil && n > 0
+}
