@@ -56,7 +56,8 @@ func (a *api) batch(w http.ResponseWriter, r *http.Request, q web.Query) *web.Pr
 	var answering sync.WaitGroup
 	answering.Go(func() { under.collect(out) })
 	answering.Go(func() {
-		if err := out.sendTo(w); err != nil {
+		// The header goes out before most results are known, so a node that is cut off closes the connection after every batch.
+		if err := out.sendTo(w, a.closeIfCutOff); err != nil {
 			in.stopped.Store(true) // nobody reads the rest: begin nothing more
 			cancel()
 		}

@@ -12,22 +12,33 @@ func (a *api) livez(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Pr
 }
 
 // readyz answers 200 even if the disk is full. Otherwise a load balancer would send the node no reads either. Replicas with free
-// space coordinate the writes that this node gets.
+// space coordinate the writes that this node gets. It answers 200 without a majority too, unless the check asks for one: reads with r=1
+// still work then.
 //
 // Health checks have no credentials, or forgotten ones, so they are answered whatever they give. Where credentials are required, only
 // with them the answer has reasons.
 func (a *api) readyz(w http.ResponseWriter, r *http.Request, _ web.Query) *web.Problem {
+	needsQuorum, p := quorumAsked(r)
+	if p != nil {
+		return p
+	}
 	_, refusal := a.identify(r)
-	err := a.deps.Cluster.Ready()
+	err, reach := a.deps.Cluster.Ready(), a.reach()
+	lacksQuorum := needsQuorum && reach.minority()
 	switch known := refusal == nil || !a.required.Load(); {
-	case err != nil && !known:
+	case (err != nil || lacksQuorum) && !known:
 		return notReadyForStrangers()
 	case err != nil:
 		return web.NewProblem(http.StatusServiceUnavailable, "not-ready", err.Error())
+	case lacksQuorum:
+		return web.NewProblem(http.StatusServiceUnavailable, "not-ready", reach.String())
 	case !known:
 		return writeText(w, "ok\n")
 	}
 	text := "ok\n"
+	if reach.minority() {
+		text += "degraded: " + reach.String() + "\n"
+	}
 	for _, line := range a.deps.Cluster.Degraded() {
 		text += "degraded: " + line + "\n"
 	}
@@ -35,6 +46,17 @@ func (a *api) readyz(w http.ResponseWriter, r *http.Request, _ web.Query) *web.P
 		text += "warning: " + warning + "\n"
 	}
 	return writeText(w, text)
+}
+
+// quorumAsked reads the parameter quorum. Health checks may have any other parameters.
+func quorumAsked(r *http.Request) (bool, *web.Problem) {
+	switch values := r.URL.Query()["quorum"]; len(values) {
+	case 0:
+		return false, nil
+	case 1:
+		return web.Query{{Name: "quorum", Value: values[0]}}.Boolean("quorum", false)
+	}
+	return false, web.BadParameter("quorum", "parameter quorum is given twice")
 }
 
 func writeText(w http.ResponseWriter, text string) *web.Problem {

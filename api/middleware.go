@@ -152,6 +152,9 @@ func (a *api) serve(path string, methods map[string]*route) http.Handler {
 			if writes(r.Method) {
 				p.NothingStored()
 			}
+			if p.Status == http.StatusServiceUnavailable || p.Status == http.StatusGatewayTimeout {
+				a.closeIfCutOff(rec.Header())
+			}
 			p.Write(rec)
 		}
 		code = rec.code

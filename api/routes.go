@@ -32,7 +32,7 @@ type route struct {
 	summary string
 	handler handler
 
-	// anyQuery routes ignore the query.
+	// anyQuery routes refuse no parameter. The handler reads those that it knows from the URL.
 	anyQuery bool
 	// free routes are answered at once, even if the node is not ready or has too much to do.
 	free bool
@@ -77,7 +77,7 @@ var routes = []route{
 
 	{method: "GET", path: "/livez", right: right{to: toNothing}, free: true, anyQuery: true,
 		summary: "tell whether the process answers", handler: (*api).livez},
-	{method: "GET", path: "/readyz", right: right{to: toNothing}, free: true, anyQuery: true,
+	{method: "GET", path: "/readyz", params: []string{"quorum"}, right: right{to: toNothing}, free: true, anyQuery: true,
 		summary: "tell whether the node may serve", handler: (*api).readyz},
 	{method: "GET", path: "/version", right: right{to: toBeUser}, free: true, anyQuery: true,
 		summary: "show the version of the program", handler: (*api).version},

@@ -132,12 +132,15 @@ func (s *spool) close() {
 	wake(s.added)
 }
 
-// sendTo sends the results until the spool is closed and empty, or until sending fails.
-func (s *spool) sendTo(w http.ResponseWriter) error {
-	for {
+// sendTo sends the results until the spool is closed and empty, or until sending fails. It calls finishHeader just before the header goes out.
+func (s *spool) sendTo(w http.ResponseWriter, finishHeader func(http.Header)) error {
+	for first := true; ; first = false {
 		chunk, more := s.next()
 		if chunk == nil {
 			return nil
+		}
+		if first {
+			finishHeader(w.Header())
 		}
 		_, err := w.Write(chunk)
 		if err == nil && !more {

@@ -21,11 +21,13 @@ paths:
       summary: Check that the node may serve
       description: It needs no credentials. Where they are required, only users get the reasons.
       parameters:
+        - {name: quorum, in: query, description: 'If true, answer 503 unless this node reaches more than half of the members of its region.', schema: {type: boolean, default: false}}
         - {name: verbose, in: query, description: 'If present, add a `warning:` line if the node is open to all.', schema: {type: boolean}}
       responses:
         '200':
           description: The node is ready. A `degraded:` line names what it refuses nevertheless.
           content: *ok
+        '400': *error
         '503': *error
         default: *error
 
