@@ -47,10 +47,7 @@ func New(d Deps, o Options) (*Coordinator, error) {
 	c.metrics = newMetrics(d.Registry)
 	c.closing, c.stop = context.WithCancel(context.Background())
 	c.repairs = newRepairQueue(repairsQueued)
-	c.peers = peer.NewClient(c.closing, peer.Options{
-		Self: d.Self, Caller: d.Peers, Alive: d.View.Alive, Epochs: d.View.Epochs, Ping: EndpointPing, Go: c.work.Go,
-		Called: func(endpoint string) { c.metrics.replicas[endpoint].Inc() },
-	})
+	c.peers = d.Peers.NewClient(func(endpoint string) { c.metrics.replicas[endpoint].Inc() })
 	c.fence = peer.Fence{Self: d.Self, View: d.View, Log: c.log, Go: c.work.Go}
 	for range repairWorkers {
 		c.work.Go(c.repairWorker)
@@ -58,7 +55,7 @@ func New(d Deps, o Options) (*Coordinator, error) {
 	return c, nil
 }
 
-// Close stops the background work and waits for it. Peers is to be closed first, which ends what was sent.
+// Close stops the background work and waits for it. Close the transport first, which ends what was sent.
 func (c *Coordinator) Close() {
 	c.stop()
 	c.repairs.close()

@@ -78,7 +78,7 @@ type Hints interface {
 	Get(k replica.Key) (c replica.Copy, found bool, err error)
 }
 
-// View is who owns what and who answers now.
+// View is who owns what.
 type View interface {
 	peer.View
 	// Begin is Epochs for an operation that mints or sends a write. Done is called once, when nothing of the operation
@@ -86,8 +86,6 @@ type View interface {
 	Begin() (e *ring.Epochs, done func())
 	// HeardBy asks a member, which may be this node, for the newest epoch that it knows to be decided.
 	HeardBy(ctx context.Context, member ring.NodeID) (uint64, error)
-	// Alive reports whether a node answers.
-	Alive(ring.NodeID) bool
 }
 
 // Errors of a Store.
@@ -105,7 +103,7 @@ type Deps struct {
 	Self     ring.NodeID
 	Local    Store
 	Hints    Hints // nil: no fallback stands in for a primary that is down
-	Peers    peer.Caller
+	Peers    *peer.Detector
 	View     View
 	Log      *slog.Logger
 	Registry prometheus.Registerer // nil: metrics are kept but not published

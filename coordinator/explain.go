@@ -70,7 +70,7 @@ func (c *Coordinator) explainOne(ctx context.Context, id ring.NodeID, m readMess
 	if id == c.deps.Self {
 		return c.explainLocal(m.bucket, m.key)
 	}
-	b, err := c.peers.Call(ctx, id, EndpointExplain, m.encode())
+	b, err := c.peers.Try(ctx, id, EndpointExplain, m.encode())
 	if err != nil {
 		return Explanation{}, err
 	}

@@ -190,14 +190,14 @@ func (c *Coordinator) listOne(ctx context.Context, r *ring.Ring, id ring.NodeID,
 	}
 	m := listMessage{epoch: r.Epoch(), query: q}
 	body := m.encode()
-	b, err := c.peers.Call(ctx, id, EndpointList, body)
+	b, err := c.peers.CallWhileAlive(ctx, id, EndpointList, body)
 	if err == nil {
 		return decodeListReply(b)
 	}
 	if classify(err).word != wordCorrupt {
 		return listReply{}, err
 	}
-	if b, err = c.peers.Call(ctx, id, EndpointListGaps, body); err != nil {
+	if b, err = c.peers.CallWhileAlive(ctx, id, EndpointListGaps, body); err != nil {
 		return listReply{}, err
 	}
 	reply, err := decodeListGaps(b)

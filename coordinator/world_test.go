@@ -105,7 +105,8 @@ func newWorldOf(t testing.TB, partitions int, regions []string) *world {
 		t.Fatal(err)
 	}
 	for _, n := range w.nodes {
-		c, err := New(Deps{Self: n.id, Local: n, Hints: testHints{n}, Peers: n, View: n, Everywhere: n.everywhere, AskWhere: func() bool { return !w.older }, Now: n.now}, Options{CheckEvery: -1})
+		peers := peer.NewDetector(peer.Options{Self: n.id, Caller: n, Alive: n.Alive, Epochs: n.Epochs, Ping: EndpointPing})
+		c, err := New(Deps{Self: n.id, Local: n, Hints: testHints{n}, Peers: peers, View: n, Everywhere: n.everywhere, AskWhere: func() bool { return !w.older }, Now: n.now}, Options{CheckEvery: -1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -121,6 +122,7 @@ func (w *world) close() {
 			n.c.Close()
 			n.closed = true
 		}
+		n.c.peers.Close()
 	}
 	w.hangUp()
 	w.calling.Wait()

@@ -10,6 +10,7 @@ import (
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/lifecycle"
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/ring"
@@ -171,7 +172,11 @@ type view struct {
 	store *storage.Store
 	data  string // the data directory
 	gate  *lifecycle.Gate
+	peers *peer.Detector
 }
+
+// Alive implements admin.Cluster: gossip holds the node for alive, and this node has not found it silent.
+func (v view) Alive(id ring.NodeID) bool { return v.Cluster.Alive(id) && !v.peers.Suspected(id) }
 
 // Ready implements admin.Cluster: nil when this node can serve clients.
 func (v view) Ready() error {

@@ -49,7 +49,7 @@ func (n *Node) clientOptions() api.Options {
 	return opt
 }
 
-func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), n.gate} }
+func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), n.gate, n.peers} }
 
 func (n *Node) newHandler() (*api.Handler, error) {
 	return api.New(api.Deps{

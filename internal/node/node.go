@@ -74,6 +74,7 @@ type Node struct {
 	secured     secured
 	cluster     *cluster.Cluster
 	transport   *transport.Transport
+	peers       *peer.Detector
 	buckets     *buckets.Registry
 	access      *access.Registry
 	coordinator *coordinator.Coordinator
@@ -307,6 +308,7 @@ func (n *Node) joinParts(context.Context) (err error) {
 		return config.Problem("rpc", err)
 	}
 	n.cluster.Connect(n.transport)
+	n.joinPeers()
 	if err := n.joinProtocols(); err != nil {
 		return err
 	}
@@ -337,7 +339,7 @@ func (n *Node) joinProtocols() (err error) {
 	registerClock(n.registry, now)
 	stamp := func() vclock.Stamp { return hlc.Next(now().UnixMilli()) }
 	n.buckets, err = buckets.New(buckets.Deps{
-		Self: n.self(), Store: meta{n.store}, Peers: n.transport, Alive: n.livePeers, Holding: n.store.Buckets, Log: n.log, Stamp: stamp,
+		Self: n.self(), Store: meta{n.store}, Peers: n.toAllMembers(), Alive: n.livePeers, Holding: n.store.Buckets, Log: n.log, Stamp: stamp,
 		Lacking: func(f buckets.Feature) []ring.NodeID { return n.cluster.Lacking(bucketCapabilities[f]) },
 		Name:    func(id ring.NodeID) string { return cmp.Or(n.view().Name(id), id.String()) },
 	})
@@ -345,14 +347,14 @@ func (n *Node) joinProtocols() (err error) {
 		return err
 	}
 	n.access, err = access.New(access.Deps{
-		Self: n.self(), Store: meta{n.store}, Peers: n.transport, Alive: n.livePeers, Members: n.otherMembers, Log: n.log, Stamp: stamp, Now: now,
+		Self: n.self(), Store: meta{n.store}, Peers: n.toAllMembers(), Alive: n.livePeers, Members: n.otherMembers, Log: n.log, Stamp: stamp, Now: now,
 		Secrets: n.secrets(), Older: peer.Older,
 	})
 	if err != nil {
 		return err
 	}
 	n.coordinator, err = coordinator.New(coordinator.Deps{
-		Self: n.self(), Local: local{n.store, n.gate}, Hints: hints{n.store, n.gate}, Peers: n.transport, View: n.cluster, Log: n.log, Registry: n.registry, Now: n.deps.Now,
+		Self: n.self(), Local: local{n.store, n.gate}, Hints: hints{n.store, n.gate}, Peers: n.peers, View: n.cluster, Log: n.log, Registry: n.registry, Now: n.deps.Now,
 		CatchUp: n.life.CatchUp,
 		Everywhere: func(k replica.Key, d vclock.Digest) bool {
 			healer := n.healer.Load()

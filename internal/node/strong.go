@@ -15,7 +15,7 @@ import (
 // joinStrong builds the service for strong buckets, and registers its endpoints.
 func (n *Node) joinStrong(now func() time.Time) {
 	n.strong = strong.New(strong.Deps{
-		Self: n.self(), Local: voter{local{n.store, n.gate}, n.cfg.Durability != config.DurabilityOS}, Peers: n.transport, View: n.cluster,
+		Self: n.self(), Local: voter{local{n.store, n.gate}, n.cfg.Durability != config.DurabilityOS}, Peers: n.peers, View: n.cluster,
 		Log: n.log, Now: now, Registry: n.registry,
 	})
 	n.onStop(n.strong.Close)

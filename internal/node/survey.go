@@ -19,7 +19,7 @@ const scrapeSurvey = 2 * time.Second
 func (n *Node) joinSurvey() {
 	v := n.view() // Stop clears n.store
 	n.surveyor = &survey.Surveyor{
-		Self: n.self(), Alive: n.cluster.Alive, Call: n.transport.Call, Ping: coordinator.EndpointPing,
+		Self: n.self(), Alive: n.cluster.Alive, Call: n.toAllMembers().Call, Ping: coordinator.EndpointPing,
 		Own: func() survey.Report { return n.ownReport(v) },
 		Epochs: func() *ring.Epochs {
 			if v.Ready() != nil { // other members may refuse its calls, although they are well

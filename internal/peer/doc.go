@@ -1,15 +1,16 @@
 // Package peer holds what any protocol needs to call other nodes, and to answer them:
 //
 //   - Handler and Error, the two ends of an endpoint, and the functions that classify the error of a call.
-//   - Client, which calls other nodes and learns from the outcomes which ones are down, slow or full.
+//   - Detector, one for a node, which knows the peers that do not answer.
+//   - Client, one for a protocol, which calls other nodes and learns from the outcomes which ones are down, slow or full.
 //   - Fence, which checks the epoch of a request against the epochs of this node.
 //   - Trace, which records the steps of one request for its client.
 //
 // The package knows no endpoint, no message and no transport. A suspicion affects only which nodes are asked. It never
 // changes who owns a key.
 //
-// Goroutines: a Client pings each peer that it doubts or suspects. Client and Fence start their goroutines through
-// their owner, which waits for them.
+// Goroutines: a Detector pings each peer that it doubts or suspects, and its Close waits for that. A Fence starts its
+// goroutines through its owner, which waits for them.
 package peer
 
 import (

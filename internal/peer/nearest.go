@@ -64,8 +64,8 @@ type Place struct {
 }
 
 // Place returns where this node stands. It is the zero Place if the node is no member.
-func (c *Client) Place(e *ring.Epochs) Place {
-	m, member := e.Member(c.opt.Self)
+func (d *Detector) Place(e *ring.Epochs) Place {
+	m, member := e.Member(d.opt.Self)
 	if member && e.Regional() {
 		return Place{m.Zone, m.RegionName()}
 	}

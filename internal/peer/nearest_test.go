@@ -24,7 +24,7 @@ func TestNearestTakesTheHoldersOfSeveralEpochs(t *testing.T) {
 		t.Fatal(err)
 	}
 	self := holders[ring.MaxN]
-	c := NewClient(t.Context(), Options{Self: self, Alive: func(ring.NodeID) bool { return true }})
+	c := NewDetector(Options{Self: self, Alive: func(ring.NodeID) bool { return true }}).NewClient(nil)
 	if got := c.Nearest(e, holders); len(got) != len(holders) || got[0] != self {
 		t.Errorf("got %v, want all holders and this node first", got)
 	}

@@ -16,7 +16,7 @@ const (
 	EndpointVote = "strong.vote"
 	// EndpointConduct hands a request to its coordinator.
 	EndpointConduct = "strong.conduct"
-	// EndpointPing answers at once.
+	// EndpointPing answers at once. Only nodes of release 0.3 call it.
 	EndpointPing = "strong.ping"
 )
 

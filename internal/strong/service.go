@@ -41,19 +41,18 @@ type Local interface {
 	Merge(k replica.Key, o vclock.Object, how replica.MergeOptions, left time.Duration, done func(Copy, error))
 }
 
-// View is who owns what, and who answers now.
+// View is who owns what.
 type View interface {
 	peer.View
 	// Begin is Epochs for a try that sends. done is called once, when nothing of the try can be stored any more.
 	Begin() (e *ring.Epochs, done func())
-	Alive(ring.NodeID) bool
 }
 
 // Deps is the world that a Service works in.
 type Deps struct {
 	Self     ring.NodeID
 	Local    Local
-	Peers    peer.Caller
+	Peers    *peer.Detector
 	View     View
 	Log      *slog.Logger
 	Now      func() time.Time      // the wall clock
@@ -73,27 +72,18 @@ type Service struct {
 	under atomic.Int64
 	begun atomic.Uint64
 
-	stop context.CancelFunc
 	work sync.WaitGroup
 }
 
 // New returns a Service, which must be closed.
 func New(d Deps) *Service {
-	life, stop := context.WithCancel(context.Background())
-	s := &Service{deps: d, ballots: newBallots(), metrics: newMetrics(d.Registry), stop: stop}
-	s.peers = peer.NewClient(life, peer.Options{
-		Self: d.Self, Caller: d.Peers, Alive: d.View.Alive, Epochs: d.View.Epochs, Ping: EndpointPing,
-		Called: func(string) {}, Go: s.work.Go,
-	})
+	s := &Service{deps: d, peers: d.Peers.NewClient(nil), ballots: newBallots(), metrics: newMetrics(d.Registry)}
 	s.fence = peer.Fence{Self: d.Self, View: d.View, Log: d.Log, Go: s.work.Go}
 	return s
 }
 
-// Close stops the background work and waits for it. Close Peers first.
-func (s *Service) Close() {
-	s.stop()
-	s.work.Wait()
-}
+// Close waits for the background work. Close the transport first.
+func (s *Service) Close() { s.work.Wait() }
 
 // Do carries out a request. The caller has checked that the base of its epochs names the bucket as strong.
 //

@@ -83,12 +83,14 @@ func inWorld(t *testing.T, members int, test func(w *world)) {
 		r := ringOf(t, 1, ids...)
 		for _, id := range r.Walk(r.Partition("b", "k")) {
 			n := &node{w: w, id: id, epochs: epochsOf(t, 1, r)}
-			n.Service = New(Deps{Self: id, Local: n, Peers: n, View: n, Log: slog.New(slog.DiscardHandler), Now: n.now})
+			peers := peer.NewDetector(peer.Options{Self: id, Caller: n, Alive: n.Alive, Epochs: n.Epochs, Ping: EndpointPing})
+			n.Service = New(Deps{Self: id, Local: n, Peers: peers, View: n, Log: slog.New(slog.DiscardHandler), Now: n.now})
 			w.nodes = append(w.nodes, n)
 		}
 		defer func() {
 			for _, n := range w.nodes {
 				n.Close()
+				n.peers.Close()
 			}
 			w.calls.Wait()
 			for _, n := range w.nodes {

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"sync"
 	"time"
-
-	"github.com/dunlindb/dunlin/ring"
 )
 
 // ErrFull refuses a request because Deps.MaxWaiters others wait.
@@ -191,7 +189,7 @@ func (s *Service) subscribe(k Key, need int) {
 		switch {
 		case id == s.deps.Self:
 			answers <- s.watchers.add(k, id)
-		case s.deps.Alive(id) || s.near(e, id):
+		case s.deps.Alive(id) && !e.Removed(id):
 			s.deps.Peers.CallAsync(id, endpointAdd, body, callLimit, func(_ []byte, err error) { answers <- err })
 		default:
 			continue
@@ -203,11 +201,6 @@ func (s *Service) subscribe(k Key, need int) {
 			need--
 		}
 	}
-}
-
-// near reports whether a member is in this node's region, of several. During a cut, far nodes spread that such members are dead.
-func (s *Service) near(e *ring.Epochs, id ring.NodeID) bool {
-	return e.Regional() && e.RegionOf(id) == e.RegionOf(s.deps.Self) && !e.Removed(id)
 }
 
 // deliver gives the result of the latest read to the waiters that came before it began.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -56,8 +57,11 @@ func inWorldOf(t *testing.T, e *ring.Epochs, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, nodes: map[ring.NodeID]*Service{}}
 		for _, m := range e.Members() {
+			epochs := func() *ring.Epochs { return e }
+			peers := peer.NewDetector(peer.Options{Self: m.ID, Epochs: epochs, Alive: func(ring.NodeID) bool { return !w.rumours.Load() }})
+			defer peers.Close()
 			s, err := New(Deps{
-				Self: m.ID, Peers: link{w, m.ID}, Epochs: func() *ring.Epochs { return e }, Alive: func(ring.NodeID) bool { return !w.rumours.Load() },
+				Self: m.ID, Peers: link{w, m.ID}, Epochs: epochs, Alive: peers.Alive,
 				MaxWaiters: 100, Registry: prometheus.NewRegistry(),
 			})
 			if err != nil {

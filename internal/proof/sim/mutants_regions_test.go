@@ -36,7 +36,7 @@ var regionRules = proofs{
 		"coordinator/putshell.go", "return regionOf(e, id) == region &&", "return (regionOf(e, id) == region || PLANTED) &&",
 	}, "internal/proof/sim TestARegionThatIsAwayGetsNoHints"}, {mutant{
 		"region-believes-gossip", "a node believes far rumours about its neighbours",
-		"internal/peer/client.go", "|| c.near(id))", "|| c.near(id) && !PLANTED)",
+		"internal/peer/detector.go", "|| d.near(id))", "|| d.near(id) && !PLANTED)",
 	}, "internal/proof/sim TestLocalRequestsWithANearNodeDown"}, {mutant{
 		"region-lag-of-best", "the lag is that of the far primary that is least behind",
 		"antientropy/lag.go", "peer.IsZero() || at.Before(oldest)", "peer.IsZero() || at.Before(oldest) != PLANTED",

@@ -1,0 +1,28 @@
+package node
+
+import (
+	"context"
+
+	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/ring"
+)
+
+// joinPeers builds the one detector of silent peers, for all protocols that a client waits for. Hints, anti-entropy, the reaper and
+// changes of members use only gossip: they run in the background, and try again.
+func (n *Node) joinPeers() {
+	n.peers = peer.NewDetector(peer.Options{
+		Self: n.self(), Caller: n.transport, Alive: n.cluster.Alive, Epochs: n.cluster.Epochs, Ping: coordinator.EndpointPing,
+	})
+	n.onStop(n.peers.Close)
+}
+
+// toAllMembers returns a caller for a protocol that asks every live member, and names those that did not answer.
+func (n *Node) toAllMembers() trying { return trying{n.peers.NewClient(nil)} }
+
+type trying struct{ client *peer.Client }
+
+// Call waits only briefly for a suspected peer.
+func (t trying) Call(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error) {
+	return t.client.Try(ctx, to, endpoint, body)
+}
