@@ -150,7 +150,10 @@ func TestLiveBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	size := func(n uint64) int64 { return int64(len(encodeObject(object(n)))) }
+	// size is that of the change in its frame.
+	size := func(key []byte, n uint64) int64 {
+		return int64(changeHeader + len(key) + record.HeaderSize + record.ReferenceSize + len(encodeObject(object(n))))
+	}
 	for i := range 20 {
 		merge(replica.Key{Partition: i % 4, Bucket: "b", Key: fmt.Sprint(i)}, 1)
 	}
@@ -159,7 +162,10 @@ func TestLiveBytes(t *testing.T) {
 	}
 	hinted := object(3)
 	putHint(t, s, nodeA, replica.Key{Partition: 1, Bucket: "b", Key: "1"}, hinted)
-	want := 10*size(1) + 10*size(2) + size(3)
+	short := record.EncodeKey(s.at(replica.Key{Partition: 1, Bucket: "b", Key: "1"})) // the keys below 10 have the second version
+	long := record.EncodeKey(s.at(replica.Key{Partition: 1, Bucket: "b", Key: "13"}))
+	first, second, hint := size(long, 1), size(short, 2), size(hintKey(nodeA, short), 3)
+	want := 10*first + 10*second + hint
 	if got := live(s); got != want {
 		t.Errorf("%d bytes, want %d", got, want)
 	}
@@ -171,13 +177,13 @@ func TestLiveBytes(t *testing.T) {
 	if err := s.Drop(t.Context(), []int{0}); err != nil { // 5 keys, of which 3 have the second version
 		t.Fatal(err)
 	}
-	if want -= 2*size(1) + 3*size(2); live(s) != want {
+	if want -= 2*first + 3*second; live(s) != want {
 		t.Errorf("%d bytes after a drop, want %d", live(s), want)
 	}
 	if deleted, err := s.DeleteHint(t.Context(), nodeA, replica.Key{Partition: 1, Bucket: "b", Key: "1"}, hinted.Digest("b", "1")); !deleted || err != nil {
 		t.Error(deleted, err)
 	}
-	if want -= size(3); live(s) != want {
+	if want -= hint; live(s) != want {
 		t.Errorf("%d bytes after the hint is gone, want %d", live(s), want)
 	}
 }

@@ -321,7 +321,7 @@ type deletion struct {
 
 	pending [][]byte
 	size    int      // of pending
-	freed   []extent // what the journal has of pending
+	freed   []extent // what the journal has of pending, with the sizes of footprints
 }
 
 // add deletes all keys of a partition in a keyspace, in transactions of at most dropStep keys. The last ones may stay
@@ -438,7 +438,7 @@ type extent struct {
 	size int
 }
 
-// keysFrom lists keys of a partition, from one on, as many as one transaction deletes, and what the journal has of them.
+// keysFrom lists keys of a partition, from one on, as many as one transaction deletes, and their footprints in the journal.
 func (s *Store) keysFrom(space byte, p int, from []byte) (keys [][]byte, journaled []extent, err error) {
 	defer s.recoverRead(&err)
 	g := s.groups()
@@ -460,7 +460,7 @@ func (s *Store) keysFrom(space byte, p int, from []byte) (keys [][]byte, journal
 			return nil, nil, readError(err)
 		}
 		if x, ok := extentOf(key, e.Value); ok && space == spaceObject {
-			journaled = append(journaled, x)
+			journaled = append(journaled, extent{x.Location, footprint(key, x.size)})
 		}
 		it.Next()
 	}

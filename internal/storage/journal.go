@@ -130,7 +130,7 @@ type segment struct {
 	salt uint64
 	file segmentFile
 	end  atomic.Int64 // of its frames
-	live atomic.Int64 // bytes of payloads that the index refers to, about
+	live atomic.Int64 // the footprints of the records that the index refers to, about
 	// replaced are places that the index does not refer to any more.
 	replaced replaced
 	// unsynced: with OS, it may have frames that are not on the disk.

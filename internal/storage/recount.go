@@ -111,7 +111,7 @@ func (c *census) tally(key, value []byte) tally {
 		return headlessTally(key)
 	}
 	if c.fills {
-		if x, ok := extentOf(key, value); ok && !c.s.journal.count(x.Location, x.size) {
+		if x, ok := extentOf(key, value); ok && !c.s.journal.count(x.Location, footprint(key, x.size)) {
 			return unreadableTally(key, h) // its segment is lost
 		}
 		if !h.Incomplete && c.s.cache.Fill(key, cache.Record{Header: h, Payload: payload}) {

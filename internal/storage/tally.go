@@ -87,8 +87,8 @@ func (s *Store) follow(e *entry, err error) {
 	if isNotWritten(err) {
 		return
 	}
-	s.journal.count(e.old.at, -e.old.header.Size)
-	s.journal.count(e.at, e.header.Size)
+	s.journal.count(e.old.at, -footprint(e.key, e.old.header.Size))
+	s.journal.count(e.at, footprint(e.key, e.header.Size))
 	if err == nil {
 		s.journal.replaced(e.old.at)
 	}

@@ -73,6 +73,12 @@ func (u *update) setRecord(e *entry, h record.Header, payload []byte) error {
 	return nil
 }
 
+// footprint is how many bytes of a frame a record takes whose payload stays in the journal. A move writes all of them again, so
+// none of them is garbage while the index refers to the record.
+func footprint(key []byte, payload int) int {
+	return changeHeader + len(key) + record.HeaderSize + record.ReferenceSize + payload
+}
+
 // seal ends the frame, which is to be written at a position of a segment.
 func (u *update) seal(at position, salt uint64) error {
 	if len(u.frame) == 0 {
