@@ -31,8 +31,12 @@ func withClient(t *testing.T, nodes int) (*flock, *client.Client) {
 	f := newFlock(t, nodes)
 	f.start(f.nodes...)
 	f.ready(f.nodes...)
+	return f, clientOf(t, f.nodes)
+}
+
+func clientOf(t *testing.T, nodes []*process) *client.Client {
 	var urls []string
-	for _, p := range f.nodes {
+	for _, p := range nodes {
 		urls = append(urls, p.url(""))
 	}
 	c, err := client.New(urls, client.Options{Tries: 20})
@@ -40,7 +44,7 @@ func withClient(t *testing.T, nodes int) (*flock, *client.Client) {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	return f, c
+	return c
 }
 
 func fillForBackup(t *testing.T, f *flock, c *client.Client) {

@@ -16,7 +16,7 @@ import (
 // brings them into its own format.
 func TestDataOfEarlierPrograms(t *testing.T) {
 	heavy(t)
-	for commit, format := range map[string]int{"b6e2dbe": 1, firstRelease: 2, released: 2} {
+	for commit, format := range map[string]int{"b6e2dbe": 1, firstRelease: 2, secondRelease: 2, released: 2} {
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel() // they mostly wait
 			older := release(t, commit)
@@ -27,8 +27,12 @@ func TestDataOfEarlierPrograms(t *testing.T) {
 			f.start(f.nodes...)
 			f.ready(f.nodes...)
 			var client *regular
-			if commit == released {
+			if commit == secondRelease || commit == released {
 				client = newRegular(t, f.nodes[0])
+			}
+			var kept *keepsakes
+			if commit == released {
+				kept = newKeepsakes(t, f, f.nodes)
 			}
 			legacy := bequeath(t, f)
 			for _, p := range f.nodes {
@@ -49,6 +53,9 @@ func TestDataOfEarlierPrograms(t *testing.T) {
 			legacy.check(t, f)
 			if client != nil {
 				client.visit(t, f.nodes)
+			}
+			if kept != nil {
+				kept.visit(t, f.nodes)
 			}
 		})
 	}

@@ -14,8 +14,9 @@ import (
 
 // The commits of the releases. Their programs and data work together with those of this source.
 const (
-	firstRelease = "43ecd38" // 0.1
-	released     = "a6a6468" // 0.2, the latest
+	firstRelease  = "43ecd38" // 0.1
+	secondRelease = "a6a6468" // 0.2, the last without types, strong buckets and regions
+	released      = "4755fc9" // 0.3, the latest
 )
 
 // release returns the program of an earlier commit, which is built from the history of this repository, once for each

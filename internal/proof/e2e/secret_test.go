@@ -29,7 +29,7 @@ func TestSecuringARunningCluster(t *testing.T) {
 	}
 	f.start(f.nodes...)
 	f.ready(f.nodes...)
-	u := startUpgrade(f, f.nodes...)
+	u := startUpgrade(f, firstRelease, f.nodes...)
 	u.work("all nodes run the release")
 	for step, more := range [][]string{
 		{"DUNLIN_SECRET_ACCEPT=" + secret},

@@ -18,7 +18,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/proof/torture"
 )
 
-// An operator follows docs/regions.md while clients write. A cluster of the latest release is upgraded, gets the regions east and
+// An operator follows docs/regions.md while clients write. A cluster of release 0.2 is upgraded, gets the regions east and
 // west, and gives up the region default. Then west is lost. Each client reads its writes through another node of its region, and
 // at the end east holds every write that was acknowledged anywhere.
 func TestUpgradeToRegionsAndLoseOne(t *testing.T) {
@@ -26,7 +26,7 @@ func TestUpgradeToRegionsAndLoseOne(t *testing.T) {
 	f := newFlock(t, 9)
 	f.founders(3)
 	old, east, west := f.nodes[:3], f.nodes[3:6], f.nodes[6:]
-	older := release(t, released)
+	older := release(t, secondRelease)
 	for i, p := range f.nodes {
 		p.set("DUNLIN_PARTITIONS", "8")
 		if i < len(old) {

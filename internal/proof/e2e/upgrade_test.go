@@ -20,20 +20,34 @@ import (
 
 // An operator replaces the program of the latest release by this one, node after node, while clients work. One node goes back
 // to the release for a while. A new node joins the mixed cluster and leaves it later. Nothing acknowledged is lost, nothing
-// deleted comes back, and no request fails. Tokens, sessions and contexts of either program work on all nodes. A bucket gets
-// a type only when all nodes know types, and its counter stays exact while a node runs the release again.
+// deleted comes back, and no request fails. Tokens, sessions and contexts of either program work on all nodes, and so do typed
+// and strong keys.
 func TestRollingUpgrade(t *testing.T) {
 	heavy(t)
-	rollingUpgrade(t, released)
+	u := beginUpgrade(t, released)
+	u.replace(u.nodes[2], binary)
+	u.replace(u.nodes[0], release(t, released))
+	u.leave(u.nodes[3], u.nodes[0])
+	u.replace(u.nodes[0], binary)
+	u.awaitOlder(0)
+	u.judge()
+}
+
+// Release 0.2 knows no types. A bucket gets one only when all nodes know types, and its counter stays exact while a node runs the
+// release again.
+func TestRollingUpgradeFromTheSecondRelease(t *testing.T) {
+	heavy(t)
+	upgradeToTypes(t, secondRelease)
 }
 
 // Nodes of the first release have the secret, too, but cannot encrypt. They drop forwarded requests when they stop.
 func TestRollingUpgradeFromTheFirstRelease(t *testing.T) {
 	heavy(t)
-	rollingUpgrade(t, firstRelease)
+	upgradeToTypes(t, firstRelease)
 }
 
-func rollingUpgrade(t *testing.T, commit string) {
+// beginUpgrade returns a cluster in which only n3 still runs the release. n4 has joined during the upgrade.
+func beginUpgrade(t *testing.T, commit string) *upgrade {
 	older := release(t, commit)
 	f := newFlock(t, 4)
 	f.founders(3)
@@ -44,9 +58,12 @@ func rollingUpgrade(t *testing.T, commit string) {
 	f.nodes[3].program = binary
 	f.start(f.nodes[:3]...)
 	f.ready(f.nodes[:3]...)
-	u := startUpgrade(f, f.nodes[:3]...)
-	if commit == released {
+	u := startUpgrade(f, commit, f.nodes[:3]...)
+	if commit != firstRelease {
 		u.regular = newRegular(t, f.nodes[0])
+	}
+	if commit == released {
+		u.keepsakes = newKeepsakes(t, f, f.nodes[:3])
 	}
 	u.work("all nodes run the release")
 	u.replace(f.nodes[0], binary)
@@ -56,6 +73,13 @@ func rollingUpgrade(t *testing.T, commit string) {
 	u.admit(f.nodes[3])
 	u.work("a new node has joined")
 	u.replace(f.nodes[1], binary)
+	return u
+}
+
+// upgradeToTypes upgrades from a release that knows neither types nor strong buckets.
+func upgradeToTypes(t *testing.T, commit string) {
+	u := beginUpgrade(t, commit)
+	f, older := u.flock, release(t, commit)
 	u.awaitOlder(1)
 	u.typeIsRefused("n3")
 	if refusal := expect(t, http.StatusConflict, "PUT", f.nodes[0].url("/buckets/locks"), `{"consistency":"strong"}`); !strings.Contains(refusal, " n3 first") {
@@ -82,20 +106,23 @@ func rollingUpgrade(t *testing.T, commit string) {
 type upgrade struct {
 	*flock
 	away       map[string]*atomic.Bool // by the HTTP address of a node: clients are told to leave it alone
-	rolledBack [2]string               // the HTTP addresses of n1 and n2
+	rolledBack [2]string               // the HTTP addresses of n1 and n2, if the release cannot read packed contexts
 	history    checker.History
 	workload   *workload.Workload // many clients that share keys
 	diary      *diary             // a few that know exactly what there must be
 	regular    *regular           // nil: the older program is the first release, which has no users and no sessions
+	keepsakes  *keepsakes         // nil: the older program knows no typed and strong keys
 	stops      atomic.Int64       // of nodes of the first release, begun and ended: odd while one stops
 
 	mu       sync.Mutex
 	failures []string
 }
 
-func startUpgrade(f *flock, nodes ...*process) *upgrade {
+func startUpgrade(f *flock, commit string, nodes ...*process) *upgrade {
 	u := &upgrade{flock: f, away: map[string]*atomic.Bool{}, history: checker.History{Title: "a rolling upgrade", Options: checker.Options{N: 3}}}
-	u.rolledBack = [2]string{f.nodes[0].http, f.nodes[1].http}
+	if commit != released {
+		u.rolledBack = [2]string{f.nodes[0].http, f.nodes[1].http}
+	}
 	at := reachable(f.nodes)
 	for i, p := range f.nodes {
 		u.away[p.http] = new(atomic.Bool)
@@ -201,6 +228,9 @@ func (u *upgrade) replace(p *process, program string) {
 	u.away[p.http].Store(true)
 	u.stop(p)
 	u.work(p.name + " is away")
+	if u.keepsakes != nil {
+		u.keepsakes.visit(u.t, u.nodes)
+	}
 	p.program = program
 	u.start(p)
 	u.ready(p)
@@ -230,6 +260,9 @@ func (u *upgrade) replace(p *process, program string) {
 	u.work(p.name + " is back")
 	if u.regular != nil {
 		u.regular.visit(u.t, u.nodes)
+	}
+	if u.keepsakes != nil {
+		u.keepsakes.visit(u.t, u.nodes)
 	}
 }
 
