@@ -45,7 +45,7 @@ func (b *Bucket) Drop(ctx context.Context, opt Drop) (deleted int64, err error) 
 			Next         string `json:"next"`
 			NextEncoding string `json:"next_encoding"`
 		}
-		a, err := b.c.do(ctx, &request{method: http.MethodDelete, path: "/buckets/" + url.PathEscape(b.name), query: q, repeat: true})
+		a, err := b.c.do(ctx, &request{method: http.MethodDelete, path: "/buckets/" + url.PathEscape(b.name), query: q, repeat: true, work: 4 * nodeTimeout})
 		if err != nil {
 			return deleted, err
 		}

@@ -1,18 +1,12 @@
 package client
 
 import (
-	"bytes"
 	"context"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
 	"time"
-	"unicode/utf8"
 )
 
 // Op is one operation of a batch.
@@ -50,24 +44,6 @@ type Result struct {
 	Acks            string    // e.g. "2/3"
 }
 
-type opJSON struct {
-	Op          string  `json:"op"`
-	Bucket      string  `json:"bucket"`
-	Key         string  `json:"key"`
-	KeyEncoding string  `json:"key_encoding,omitempty"` // without it utf-8
-	Value       *string `json:"value,omitempty"`
-	Encoding    string  `json:"encoding,omitempty"`
-	ContentType string  `json:"content_type,omitempty"`
-	Coding      string  `json:"content_encoding,omitempty"`
-	Expires     string  `json:"expires,omitempty"`
-	Context     string  `json:"context,omitempty"`
-	Idempotency string  `json:"idempotency_key,omitempty"`
-
-	Add    any      `json:"add,omitempty"`
-	Remove []string `json:"remove,omitempty"`
-	Patch  any      `json:"patch,omitempty"`
-}
-
 // Batch are the parameters that apply to each operation of a batch. They have no
 // conditions; what is about one key or value stands in its Op. In a batch with
 // gets, Read applies to the writes, too: each reads R replicas to recognise a
@@ -98,12 +74,39 @@ func (o Batch) check() error {
 // that a batch is repeated as safely as a single write. But if it writes a key
 // after another operation on that key, it is repeated only if nothing was done:
 // a second run could do the earlier operation after the write.
+//
+// If operations fail for a reason that may lie with the node, and another node
+// is sound, Batch sends them once more, under the same condition.
 func (c *Client) Batch(ctx context.Context, ops []Op, opt Batch) ([]Result, error) {
-	if err := opt.check(); err != nil {
+	if err := opt.check(); err != nil || len(ops) == 0 {
 		return nil, err
 	}
+	ops = slices.Clone(ops)
+	for i := range ops {
+		if ops[i].Op != "get" && ops[i].IdempotencyKey == "" {
+			ops[i].IdempotencyKey = NewIdempotencyKey()
+		}
+	}
+	r, err := batchRequest(ops, opt)
+	if err != nil {
+		return nil, err
+	}
+	results, a, err := c.sendBatch(ctx, r, ops)
+	if err != nil {
+		return results, err
+	}
+	if slices.ContainsFunc(results, failedAtNode) {
+		c.nodes.failed(a.from, doubted, 0)
+		if r.repeat && c.opt.Tries != 1 && c.nodes.hasSpare(a.from) {
+			c.resend(ctx, *r, ops, results)
+		}
+	}
+	return results, nil
+}
+
+func batchRequest(ops []Op, opt Batch) (*request, error) {
 	body, reads, writes, err := encodeOps(ops)
-	if err != nil || len(ops) == 0 {
+	if err != nil {
 		return nil, err
 	}
 	q := url.Values{}
@@ -115,12 +118,16 @@ func (c *Client) Batch(ctx context.Context, ops []Op, opt Batch) ([]Result, erro
 			q[name] = values
 		}
 	}
-	a, err := c.do(ctx, &request{
-		method: http.MethodPost, path: "/batch", query: q, body: body, repeat: repeatable(ops), since: "0",
+	return &request{
+		method: http.MethodPost, path: pathBatch, query: q, body: body, repeat: repeatable(ops), since: "0", onlyGets: !writes,
 		header: http.Header{"Content-Type": {"application/x-ndjson"}},
-	})
+	}, nil
+}
+
+func (c *Client) sendBatch(ctx context.Context, r *request, ops []Op) ([]Result, *answer, error) {
+	a, err := c.do(ctx, r)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	results, err := decodeResults(a.body, len(ops))
 	for i := range min(len(results), len(ops)) {
@@ -128,136 +135,54 @@ func (c *Client) Batch(ctx context.Context, ops []Op, opt Batch) ([]Result, erro
 			p.doubt()
 		}
 	}
-	return results, err
+	return results, a, err
 }
+
+func failedAtNode(r Result) bool {
+	return r.Problem != nil && r.Problem.passing() && r.Problem.nodeHealth() != good
+}
+
+// resend repeats the operations that have failed at their node, and the later gets of the same keys. It updates their results.
+func (c *Client) resend(ctx context.Context, r request, ops []Op, results []Result) {
+	var again []Op
+	var places []int
+	failed := map[opKey]bool{}
+	for i, op := range ops {
+		if key := (opKey{op.Bucket, op.Key}); failed[key] || failedAtNode(results[i]) {
+			failed[key], again, places = true, append(again, op), append(places, i)
+			r.unsure = r.unsure || op.Op != "get" && results[i].Problem.Outcome != OutcomeNone
+		}
+	}
+	if c.opt.OnRetry != nil {
+		c.opt.OnRetry(results[places[0]].Problem)
+	}
+	r.body, _, _, _ = encodeOps(again) // they were encoded before
+	second, a, err := c.sendBatch(ctx, &r, again)
+	for i, at := range places {
+		switch {
+		case err == nil:
+			results[at] = second[i]
+		case ops[at].Op != "get" && (a != nil || errors.Is(err, ErrOutcomeUnknown)):
+			results[at].Problem.doubt()
+		}
+	}
+	if err == nil && slices.ContainsFunc(second, failedAtNode) {
+		c.nodes.failed(a.from, doubted, 0)
+	}
+}
+
+// opKey is the key of an operation.
+type opKey struct{ bucket, key string }
 
 // repeatable reports whether no write follows another operation on its key.
 func repeatable(ops []Op) bool {
-	type target struct{ bucket, key string }
-	seen := make(map[target]bool, len(ops))
+	seen := make(map[opKey]bool, len(ops))
 	for _, op := range ops {
-		t := target{op.Bucket, op.Key}
+		t := opKey{op.Bucket, op.Key}
 		if seen[t] && op.Op != "get" {
 			return false
 		}
 		seen[t] = true
 	}
 	return true
-}
-
-func encodeOps(ops []Op) (body []byte, reads, writes bool, err error) {
-	var buf bytes.Buffer
-	enc := json.NewEncoder(&buf)
-	enc.SetEscapeHTML(false)
-	for i, op := range ops {
-		if op.Op == "get" {
-			reads = true
-		} else {
-			writes = true
-		}
-		line := opJSON{Op: op.Op, Bucket: op.Bucket, ContentType: op.ContentType, Coding: op.ContentEncoding, Context: op.Context}
-		if !op.Expires.IsZero() {
-			line.Expires = op.Expires.UTC().Format(time.RFC3339Nano)
-		}
-		if line.Key, line.KeyEncoding = textOf([]byte(op.Key)); line.KeyEncoding == "utf-8" {
-			line.KeyEncoding = ""
-		}
-		if line.Idempotency = op.IdempotencyKey; op.Op != "get" && line.Idempotency == "" {
-			line.Idempotency = NewIdempotencyKey()
-		}
-		if op.Op == "put" {
-			text, encoding := textOf(op.Value)
-			line.Value, line.Encoding = &text, encoding
-		}
-		if op.change != nil {
-			if err := op.change.fill(&line); err != nil {
-				return nil, false, false, fmt.Errorf("client: operation %d: %w", i, err)
-			}
-		}
-		if err := enc.Encode(line); err != nil {
-			return nil, false, false, fmt.Errorf("client: operation %d: %w", i, err)
-		}
-	}
-	return buf.Bytes(), reads, writes, nil
-}
-
-// textOf returns bytes in a form that JSON can hold. JSON needs six bytes for a control character, and a node takes lines
-// of twice its largest value, so text with control characters is sent as base64.
-func textOf(b []byte) (text, encoding string) {
-	control := func(c byte) bool { return c < ' ' && c != '\n' && c != '\r' && c != '\t' }
-	if utf8.Valid(b) && !slices.ContainsFunc(b, control) {
-		return string(b), "utf-8"
-	}
-	return base64.StdEncoding.EncodeToString(b), "base64"
-}
-
-func decodeResults(body []byte, want int) ([]Result, error) {
-	dec := json.NewDecoder(bytes.NewReader(body))
-	var out []Result
-	for {
-		var raw json.RawMessage
-		err := dec.Decode(&raw)
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return out, fmt.Errorf("client: result %d of the batch: %w", len(out), err)
-		}
-		r, err := decodeResult(raw)
-		if err != nil {
-			return out, fmt.Errorf("client: result %d of the batch: %w", len(out), err)
-		}
-		out = append(out, r)
-	}
-	if len(out) != want {
-		return out, fmt.Errorf("client: the batch of %d operations was answered with %d results; the rest is unknown", want, len(out))
-	}
-	return out, nil
-}
-
-func decodeResult(raw json.RawMessage) (Result, error) {
-	var doc struct {
-		Status      int           `json:"status"`
-		Context     string        `json:"context"`
-		Value       string        `json:"value"`
-		Encoding    string        `json:"encoding"`
-		ContentType string        `json:"content_type"`
-		Siblings    []siblingJSON `json:"siblings"`
-		Problem     *Problem      `json:"problem"`
-		Degraded    bool          `json:"degraded"`
-
-		ContentEncoding string `json:"content_encoding"`
-		Expires         string `json:"expires"`
-		SiblingCount    int    `json:"sibling_count"`
-		Node            string `json:"node"`
-		Acks            string `json:"acks"`
-	}
-	if err := json.Unmarshal(raw, &doc); err != nil {
-		return Result{}, err
-	}
-	r := Result{
-		Status: doc.Status, Context: doc.Context, ContentType: doc.ContentType, Problem: doc.Problem, Degraded: doc.Degraded,
-		ContentEncoding: doc.ContentEncoding, SiblingCount: doc.SiblingCount, Node: doc.Node, Acks: doc.Acks,
-	}
-	if doc.Expires != "" {
-		r.Expires = anyTime(doc.Expires)
-	}
-	var err error
-	if r.Value, err = decode(doc.Value, doc.Encoding); err != nil {
-		return Result{}, err
-	}
-	if r.Siblings, err = siblingsOf(doc.Siblings); err != nil {
-		return Result{}, err
-	}
-	if r.Status >= 400 && r.Problem == nil {
-		// The problem's members may stand in the line itself.
-		r.Problem = &Problem{}
-		if err := json.Unmarshal(raw, r.Problem); err != nil {
-			return Result{}, err
-		}
-	}
-	if r.Problem != nil && r.Problem.Status == 0 {
-		r.Problem.Status = r.Status
-	}
-	return r, nil
 }

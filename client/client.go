@@ -7,23 +7,21 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"sync"
-	"sync/atomic"
-	"time"
 	"unicode"
 )
 
 // Options are settings of a Client. The zero value is usable.
 type Options struct {
-	// HTTPClient does the requests. Nil: one with keep-alive connections and
-	// no time limit of its own; the context given to each call is the limit.
+	// HTTPClient does the requests. Nil: one with keep-alive connections of
+	// HTTP/1.1. It needs no time limit: the client limits each attempt.
 	HTTPClient *http.Client
 	// TLS says which authorities to trust at https URLs, and has the client's
 	// own certificate, if any. Nil: the authorities of this machine. It is not
 	// used with HTTPClient, which has its own.
 	TLS *tls.Config
 	// Tries bounds how often one request is sent, first time included.
-	// 0: 5. 1: never again.
+	// 0: 5. 1: never again. More than 5 also lifts the budget for retries and the
+	// default deadline, for programs that would rather wait than fail.
 	Tries int
 	// Token is sent as bearer token when not empty. Spaces and line ends around
 	// it do not count.
@@ -35,6 +33,9 @@ type Options struct {
 	// FirstFirst prefers the endpoints in the order given instead of spreading
 	// requests over all of them.
 	FirstFirst bool
+	// Sticky begins as FirstFirst does, and then stays with the node that has
+	// answered last. A series of calls then sees one node's view of the cluster.
+	Sticky bool
 	// OnRetry is called before a request is sent again, with what went wrong.
 	// It must be safe for concurrent use.
 	OnRetry func(error)
@@ -49,19 +50,11 @@ const (
 
 // Client talks to a cluster through one or more of its nodes.
 type Client struct {
-	http      *http.Client
-	opt       Options
-	turn      atomic.Uint64
-	mu        sync.Mutex // guards notBefore of the endpoints
-	endpoints []*endpoint
-	versions  versions
-}
-
-// endpoint is one node's base URL, and until when it asked to be left alone.
-type endpoint struct {
-	base      string
-	shown     string // base without a user
-	notBefore time.Time
+	http     *http.Client
+	opt      Options
+	nodes    *pool
+	retries  budget
+	versions versions
 }
 
 // New returns a client of the nodes at the given base URLs, e.g.
@@ -90,12 +83,13 @@ func New(endpoints []string, opt Options) (*Client, error) {
 		transport.Protocols.SetHTTP1(true)
 		c.http = &http.Client{Transport: transport}
 	}
+	c.nodes = &pool{spread: !opt.FirstFirst && !opt.Sticky, sticky: opt.Sticky, ask: c.askHealth}
 	for _, e := range endpoints {
 		base, err := baseURL(e)
 		if err != nil {
 			return nil, err
 		}
-		c.endpoints = append(c.endpoints, &endpoint{base: base, shown: withoutUser(base)})
+		c.nodes.all = append(c.nodes.all, &endpoint{base: base, shown: withoutUser(base), health: good})
 	}
 	return c, nil
 }
@@ -129,52 +123,18 @@ func withoutUser(s string) string {
 // Endpoints returns the base URLs in the order given, with any user and
 // password that they had.
 func (c *Client) Endpoints() []string {
-	out := make([]string, len(c.endpoints))
-	for i, e := range c.endpoints {
+	out := make([]string, len(c.nodes.all))
+	for i, e := range c.nodes.all {
 		out[i] = e.base
 	}
 	return out
 }
 
-// Close drops idle connections. Requests under way go on.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+// Close ends the probes and drops idle connections. Requests under way go on.
+func (c *Client) Close() {
+	c.nodes.endProbes()
+	c.http.CloseIdleConnections()
+}
 
 // Bucket returns the keys of one bucket. The bucket need not exist.
 func (c *Client) Bucket(name string) *Bucket { return &Bucket{c: c, name: name} }
-
-// next picks the endpoint for the attempt-th try of a request that started at
-// position start, and how long to wait before asking it: the first in turn
-// that did not ask to be left alone, else the one that is free soonest.
-func (c *Client) next(start, attempt int) (*endpoint, time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := time.Now()
-	var best *endpoint
-	for i := range c.endpoints {
-		e := c.endpoints[(start+attempt+i)%len(c.endpoints)]
-		if !e.notBefore.After(now) {
-			return e, 0
-		}
-		if best == nil || e.notBefore.Before(best.notBefore) {
-			best = e
-		}
-	}
-	return best, best.notBefore.Sub(now)
-}
-
-// leaveAlone keeps requests from e for d while others can answer.
-func (c *Client) leaveAlone(e *endpoint, d time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if until := time.Now().Add(d); until.After(e.notBefore) {
-		e.notBefore = until
-	}
-}
-
-// start is the position of the first endpoint that a new request asks.
-func (c *Client) start() int {
-	if c.opt.FirstFirst {
-		return 0
-	}
-	return int((c.turn.Add(1) - 1) % uint64(len(c.endpoints)))
-}

@@ -32,13 +32,27 @@ func reply(status int, body string, header ...string) *http.Response {
 	return &http.Response{StatusCode: status, Header: h, Body: io.NopCloser(strings.NewReader(body))}
 }
 
+func isProbe(r *http.Request) bool { return r.URL.Path == "/readyz" && r.URL.Query().Has("quorum") }
+
+// scripted returns a client whose nodes pass every probe. The script gets all other requests.
 func scripted(t *testing.T, opt Options, hosts []string, s script) *Client {
+	t.Helper()
+	return scriptedWithProbes(t, opt, hosts, func(r *http.Request) (*http.Response, error) {
+		if isProbe(r) {
+			return reply(200, "ok\n"), nil
+		}
+		return s(r)
+	})
+}
+
+func scriptedWithProbes(t *testing.T, opt Options, hosts []string, s script) *Client {
 	t.Helper()
 	opt.HTTPClient = &http.Client{Transport: s}
 	c, err := New(hosts, opt)
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(c.Close)
 	return c
 }
 

@@ -43,6 +43,8 @@ func (c *Client) Members(ctx context.Context) ([]Member, error) {
 
 // Overview is what all nodes say of themselves, as one node asked them.
 type Overview struct {
+	Endpoint string `json:"-"` // the base URL that has answered, without a user
+
 	Node    string         `json:"node"` // the name of the node that asked
 	ID      string         `json:"id"`
 	Epoch   uint64         `json:"epoch"`
@@ -77,19 +79,19 @@ type MemberReport struct {
 // tells whether it is ready itself.
 func (c *Client) Overview(ctx context.Context) (Overview, error) {
 	var out Overview
-	err := c.getInto(ctx, "/cluster/overview", nil, &out)
-	if !errors.Is(err, ErrNotFound) {
-		return out, err
+	a, err := c.getJSON(ctx, "/cluster/overview", nil, &out)
+	older := errors.Is(err, ErrNotFound)
+	if older {
+		a, err = c.getJSON(ctx, "/cluster/members", nil, &out)
 	}
-	a, err := c.do(ctx, &request{method: http.MethodGet, path: "/cluster/members", repeat: true})
 	if err != nil {
 		return out, err
 	}
-	if err := json.Unmarshal(a.body, &out); err != nil {
-		return out, fmt.Errorf("client: reading /cluster/members: %w", err)
+	if out.Endpoint = a.endpoint; !older {
+		return out, nil
 	}
 	out.Node = a.header.Get(headerNode)
-	notReady := c.Ready(ctx)
+	notReady := c.ready(ctx, a.from)
 	for i := range out.Members {
 		m := &out.Members[i]
 		switch {
@@ -112,8 +114,13 @@ func (c *Client) Overview(ctx context.Context) (Overview, error) {
 // Ready asks one node whether it serves requests. Not ready is an error, a
 // *Problem with the reason; it is not repeated.
 func (c *Client) Ready(ctx context.Context) error {
-	e, _ := c.next(c.start(), 0)
-	_, err := c.send(ctx, e, &request{method: http.MethodGet, path: "/readyz"})
+	order, _ := c.nodes.order(nil)
+	return c.ready(ctx, order[0])
+}
+
+func (c *Client) ready(ctx context.Context, e *endpoint) error {
+	k := &call{c: c, r: &request{method: http.MethodGet, path: "/readyz", repeat: true}}
+	_, _, err := k.try(ctx, e)
 	return err
 }
 
@@ -170,8 +177,8 @@ func (b *Bucket) SetProperties(ctx context.Context, p Properties) (everywhere bo
 	if err != nil {
 		return false, fmt.Errorf("client: properties of %s: %w", b.name, err)
 	}
-	a, err := b.c.do(ctx, &request{
-		method: http.MethodPut, path: "/buckets/" + url.PathEscape(b.name), body: body, repeat: true,
+	a, err := b.c.doShared(ctx, &request{
+		method: http.MethodPut, path: "/buckets/" + url.PathEscape(b.name), body: body, repeat: true, work: 2 * nodeTimeout,
 		header: http.Header{"Content-Type": {"application/json"}},
 	})
 	return err == nil && a.status == http.StatusOK, err

@@ -18,14 +18,20 @@
 // In a strong bucket, Bucket.Update is a compare-and-set, Bucket.Add keeps bounds,
 // and Bucket.Lock takes a lock.
 //
-// Any node answers any request. The client spreads requests over its endpoints
-// and repeats those that failed for a passing reason (503, 504, a broken
-// connection) at the next one until the context ends or the tries are used up.
-// A write is only repeated under an Idempotency-Key, which the client makes
-// once per Put, Create and Delete, so that a repetition has no second effect
-// while the key remembers the request: for an hour, or 64 later requests.
+// Any node answers any request, so give the client several. It spreads requests
+// over them and outlasts one that is killed, frozen or cut off from its peers: it
+// probes a node that keeps a request waiting, repeats the request at another
+// node, and avoids the first until it passes a probe. A write is only repeated
+// under an Idempotency-Key, which the client makes once per write, so that a
+// repetition has no second effect while the key remembers the request: for an
+// hour, or 64 later requests. The error of a write that may have taken effect
+// matches ErrOutcomeUnknown.
+//
+// A call whose context has no deadline fails if no answer has begun within 30 s,
+// plus its Wait and Timeout. DESIGN.md has the rules.
 //
 // The package knows HTTP only: nothing of rings, clocks or membership, and a
-// context is opaque to it. A Client is safe for concurrent use and owns no
-// goroutine; a held Lock owns one.
+// context is opaque to it. A Client is safe for concurrent use. Its only
+// goroutines beyond a call are probes, which end within a second or with Close.
+// A held Lock owns one.
 package client

@@ -136,19 +136,25 @@ func (c *Client) Apply(ctx context.Context, ch Change) (epoch uint64, err error)
 	return doc.Epoch, nil
 }
 
-// Transfers returns how far the present change has come, as the first endpoint's node knows.
+// Transfers returns how far the present change has come, as the node that answers knows.
 func (c *Client) Transfers(ctx context.Context) (Transfers, error) {
 	var out Transfers
 	return out, c.getInto(ctx, "/cluster/transfers", nil, &out)
 }
 
 func (c *Client) getInto(ctx context.Context, path string, q url.Values, out any) error {
-	a, err := c.do(ctx, &request{method: http.MethodGet, path: path, query: q})
+	_, err := c.getJSON(ctx, path, q, out)
+	return err
+}
+
+// getJSON is getInto that also returns the answer.
+func (c *Client) getJSON(ctx context.Context, path string, q url.Values, out any) (*answer, error) {
+	a, err := c.do(ctx, &request{method: http.MethodGet, path: path, query: q, repeat: true})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := json.Unmarshal(a.body, out); err != nil {
-		return fmt.Errorf("client: %s: %w", path, err)
+		return nil, fmt.Errorf("client: %s: %w", path, err)
 	}
-	return nil
+	return a, nil
 }

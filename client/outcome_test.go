@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-	"time"
 )
 
 // attempts are what may happen to one attempt of a write.
@@ -52,7 +51,7 @@ func TestAFailedWriteTellsOfAllItsAttempts(t *testing.T) {
 				}
 				return a.do(r)
 			})
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			ctx, cancel := context.WithTimeout(t.Context(), nodeTimeout)
 			defer cancel()
 			_, err := c.Bucket("b").Put(ctx, "k", []byte("v"), Write{})
 			var p *Problem
@@ -125,7 +124,10 @@ func TestAFailedWriteTellsOfAttemptsThatTheTransportRepeats(t *testing.T) {
 	for _, then := range []int{412, 0} {
 		var requests atomic.Int32
 		var server *httptest.Server
-		server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if isProbe(r) {
+				return
+			}
 			switch requests.Add(1) {
 			case 1:
 				return

@@ -21,6 +21,9 @@ var (
 	// ErrPrecondition is matched by the error of a request whose If-Match or
 	// If-None-Match failed, or of an Add beyond its bounds.
 	ErrPrecondition = errors.New("precondition failed")
+	// ErrOutcomeUnknown is matched by the error of a write or change that may
+	// have taken effect, or may still do so.
+	ErrOutcomeUnknown = errors.New("it may or may not have taken effect")
 )
 
 // Outcomes of a failed write.
@@ -93,13 +96,16 @@ func (p *Problem) doubt() {
 	}
 }
 
-// Is makes errors.Is match ErrNotFound and ErrPrecondition by status.
+// Is makes errors.Is match ErrNotFound and ErrPrecondition by status, and
+// ErrOutcomeUnknown by Outcome.
 func (p *Problem) Is(target error) bool {
 	switch target {
 	case ErrNotFound:
 		return p.Status == http.StatusNotFound
 	case ErrPrecondition:
 		return p.Status == http.StatusPreconditionFailed || p.Status == http.StatusNotModified // the latter of a read
+	case ErrOutcomeUnknown:
+		return p.Outcome == OutcomeIndeterminate
 	}
 	return false
 }
@@ -110,10 +116,18 @@ func (p *Problem) passing() bool {
 		return false
 	}
 	switch p.Status {
-	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		return true
 	}
 	return p.Retryable
+}
+
+// nodeHealth is the most that a node deserves after a problem that may pass. A busy node is sound.
+func (p *Problem) nodeHealth() health {
+	if p.Status == http.StatusTooManyRequests || p.Type == "urn:dunlin:problem:overloaded" {
+		return good
+	}
+	return doubted
 }
 
 // newProblem makes a Problem of an error answer. An answer that is no problem

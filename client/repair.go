@@ -26,13 +26,13 @@ type Repair struct {
 	MarkedPartitions int      `json:"marked_partitions"`
 }
 
-// StartRepair makes the first endpoint's node compare all keys of its partitions, or of one, with their other
+// StartRepair makes the node that answers compare all keys of its partitions, or of one, with their other
 // replicas. A negative partition is all of them. One that runs already with the same partitions goes on.
 func (c *Client) StartRepair(ctx context.Context, partition int) error {
 	return c.StartRepairAt(ctx, "", partition)
 }
 
-// StartRepairAt is StartRepair for the node of that name, which the first endpoint's node asks. Nodes of the first releases
+// StartRepairAt is StartRepair for the node of that name, which the node that answers asks. Nodes of the first releases
 // refuse that.
 func (c *Client) StartRepairAt(ctx context.Context, node string, partition int) error {
 	r := &request{method: http.MethodPost, path: "/cluster/repair", query: url.Values{}, repeat: true}
@@ -46,12 +46,12 @@ func (c *Client) StartRepairAt(ctx context.Context, node string, partition int) 
 	return err
 }
 
-// RepairProgress returns how far the repair of the first endpoint's node has come.
+// RepairProgress returns how far the repair of the node that answers has come. With several endpoints, use RepairProgressAt.
 func (c *Client) RepairProgress(ctx context.Context) (Repair, error) {
 	return c.RepairProgressAt(ctx, "")
 }
 
-// RepairProgressAt is RepairProgress for the node of that name, which the first endpoint's node asks.
+// RepairProgressAt is RepairProgress for the node of that name, which the node that answers asks.
 func (c *Client) RepairProgressAt(ctx context.Context, node string) (Repair, error) {
 	var out Repair
 	q := url.Values{}

@@ -37,7 +37,11 @@ func TestUntrustedNodesArePassedOver(t *testing.T) {
 		}
 		roots, served = x509.NewCertPool(), new(atomic.Int64)
 		roots.AppendCertsFromPEM(ca)
-		srv := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { served.Add(1) }))
+		srv := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			if !isProbe(r) {
+				served.Add(1)
+			}
+		}))
 		srv.Config.ErrorLog = log.New(io.Discard, "", 0)
 		srv.TLS = &tls.Config{Certificates: []tls.Certificate{pair}}
 		srv.StartTLS()

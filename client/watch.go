@@ -74,7 +74,7 @@ func (w *watcher) next(ctx context.Context) (o *Object, news bool, err error) {
 		o = nil
 	case refused && p.Status == http.StatusNotModified:
 		return nil, false, nil
-	case opt.Wait > 0 && (ctx.Err() != nil || refused && p.Parameter == "wait"):
+	case opt.Wait > 0 && (ctx.Err() != nil || errors.Is(err, errLate) || refused && p.Parameter == "wait"):
 		// The node hangs, has too many waiters, or is of a release that cannot wait.
 		w.poll = true
 		return nil, false, nil
@@ -84,13 +84,4 @@ func (w *watcher) next(ctx context.Context) (o *Object, news bool, err error) {
 	news = !w.known || etag != w.opt.IfNoneMatch
 	w.known, w.opt.IfNoneMatch = true, etag
 	return o, news, nil
-}
-
-// mayPass reports whether a read that has failed with err may succeed later.
-func mayPass(err error) bool {
-	if p, ok := errors.AsType[*Problem](err); ok {
-		return p.passing()
-	}
-	_, final := errors.AsType[*finalError](err)
-	return !final
 }
