@@ -19,10 +19,17 @@ const (
 )
 
 // The reasons for which the client abandons an attempt.
-var (
-	errLate = errors.New("no answer in time")
-	errLeft = errors.New("the node has stopped serving")
+const (
+	errLate = silenceError("no answer in time")
+	errLeft = silenceError("the node has stopped serving")
 )
+
+// silenceError is a net.Error that reports a timeout.
+type silenceError string
+
+func (e silenceError) Error() string { return string(e) }
+func (silenceError) Timeout() bool   { return true }
+func (silenceError) Temporary() bool { return true }
 
 // limits bound one attempt.
 type limits struct {
@@ -143,7 +150,7 @@ func (t *attempt) watchNode(ctx context.Context) {
 		if reads := t.reads.Load(); reads != seen {
 			seen, alive = reads, time.Now()
 		} else {
-			p := t.nodes.probe(t.node)
+			p := t.nodes.probe(ctx, t.node)
 			select {
 			case <-p.done:
 			case <-ctx.Done():
@@ -157,7 +164,7 @@ func (t *attempt) watchNode(ctx context.Context) {
 				t.abandon(errLeft)
 			}
 		}
-		if sleep(ctx, time.Until(next)) != nil || ctx.Err() != nil {
+		if sleep(ctx, time.Until(next)) != nil {
 			return
 		}
 	}

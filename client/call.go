@@ -122,7 +122,7 @@ func (k *call) try(ctx context.Context, e *endpoint) (a *answer, again bool, err
 	switch {
 	case ctx.Err() != nil:
 		if ctx.Err() == context.DeadlineExceeded && len(k.c.nodes.all) > 1 {
-			k.c.nodes.probe(e) // calls with short deadlines would otherwise never find out that the node is silent
+			k.c.nodes.probe(context.Background(), e) // or calls with short deadlines would never find out that the node is silent
 		}
 		return nil, false, err
 	case !mayPass(err), t.limits.lastChance && errors.Is(err, context.DeadlineExceeded):

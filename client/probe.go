@@ -50,10 +50,14 @@ func (c *Client) askHealth(ctx context.Context, e *endpoint) health {
 	return good
 }
 
-// probe returns the current probe of e, and begins one if there is none.
-func (p *pool) probe(e *endpoint) *probe {
+// probe returns the current probe of e, and begins one if there is none. For a caller whose ctx has ended, it returns a probe that
+// is never done: a real one could outlive Close.
+func (p *pool) probe(ctx context.Context, e *endpoint) *probe {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if ctx.Err() != nil {
+		return &probe{}
+	}
 	return p.probeLocked(e)
 }
 
@@ -93,7 +97,7 @@ func (p *pool) firstGood(ctx context.Context, order []*endpoint) *endpoint {
 		if begun < len(order) {
 			e := order[begun]
 			begun, stagger = begun+1, time.After(probeStagger)
-			done := p.probe(e).done
+			done := p.probe(ctx, e).done
 			go func() {
 				select {
 				case <-done:

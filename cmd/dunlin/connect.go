@@ -3,22 +3,15 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/url"
 	"os"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/dunlindb/dunlin/client"
 )
-
-// defaultURLs are asked in turn when no URL is given: the first node of a
-// cluster that dev started, the port of a node in a container, and the other
-// nodes of dev, should the first be down.
-var defaultURLs = []string{"http://127.0.0.1:8001", "http://127.0.0.1:8000", "http://127.0.0.1:8002", "http://127.0.0.1:8003"}
 
 const probeTimeout = 2 * time.Second
 
@@ -33,20 +26,16 @@ type nodes struct {
 	ClientKey  string `name:"client-key" env:"DUNLIN_CLIENT_KEY" placeholder:"FILE" help:"Private key of that certificate. Default: in the same file."`
 }
 
-// connect returns a client of the URLs given, or of the first default that
-// answers.
-func (n nodes) connect(ctx context.Context, opt client.Options) (*client.Client, error) {
-	opt.UserAgent = "dunlin-cli"
-	if len(n.URL) > 0 {
-		opt.FirstFirst = true
-		return n.client(n.URL, opt)
-	}
-	for _, u := range defaultURLs {
-		if n.answersAt(ctx, u) {
-			return n.client([]string{u}, opt)
+// connect returns a client of the URLs given, or of the nodes on this machine. It stays with one node for as long as that serves.
+func (n nodes) connect(ctx context.Context, opt client.Options) (_ *client.Client, err error) {
+	urls := n.URL
+	if len(urls) == 0 {
+		if urls, err = n.localURLs(ctx); err != nil {
+			return nil, err
 		}
 	}
-	return nil, fmt.Errorf("no node answers at %s; start one (dunlin dev) or give --url (DUNLIN_URL)", strings.Join(defaultURLs, " or "))
+	opt.UserAgent, opt.Sticky = "dunlin-cli", true
+	return n.client(urls, opt)
 }
 
 // client returns a client with the authority and the credentials that were given.

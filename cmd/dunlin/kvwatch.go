@@ -62,7 +62,7 @@ func (c *kvWatch) Run(ctx context.Context, s *streams) error {
 // isFinal reports whether a node has refused the request itself, so that asking again does not help.
 func isFinal(err error) bool {
 	p, ok := errors.AsType[*client.Problem](err)
-	return ok && p.Status < http.StatusInternalServerError
+	return ok && p.Status < http.StatusInternalServerError && p.Status != http.StatusTooManyRequests
 }
 
 // print writes a state as one line. o is nil if the key has no value.

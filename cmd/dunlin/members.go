@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/stuck"
 )
 
 // changeFlags are those of every command that changes the members of a cluster.
@@ -126,6 +127,9 @@ func (c *changeFlags) change(ctx context.Context, s *streams, ch client.Change) 
 		}
 	}
 	epoch, err := cluster.Apply(ctx, ch)
+	if errors.Is(err, client.ErrOutcomeUnknown) {
+		return fmt.Errorf("%w; dunlin status --watch shows whether the change is under way", err)
+	}
 	if err != nil {
 		return plain(err)
 	}
@@ -258,6 +262,7 @@ const changePause = 500 * time.Millisecond
 // awaitChange prints how far the change is until no older epoch lives.
 func awaitChange(ctx context.Context, s *streams, cluster *client.Client, epoch uint64) error {
 	last := ""
+	var waiting stuck.Detector
 	for {
 		t, err := cluster.Transfers(ctx)
 		switch {
@@ -272,6 +277,9 @@ func awaitChange(ctx context.Context, s *streams, cluster *client.Client, epoch 
 		if line := "waiting for those " + strings.Join(t.WaitingFor, "; "); line != last && len(t.WaitingFor) > 0 {
 			fmt.Fprintln(s.err, line)
 			last = line
+		}
+		if err := waiting.Change(ctx, cluster, t); err != nil {
+			return fmt.Errorf("epoch %d is not through: %w; it goes on when the member is back, or after dunlin remove; see dunlin status --watch", t.Epoch, err)
 		}
 		select {
 		case <-time.After(changePause):

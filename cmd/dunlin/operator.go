@@ -74,10 +74,19 @@ func operatorClient(given *http.Client, trust *tls.Config) *http.Client {
 	if given != nil {
 		transport = given.Transport.(*http.Transport)
 	} else {
-		transport = http.DefaultTransport.(*http.Transport).Clone()
-		transport.TLSClientConfig = trust.Clone()
+		transport = newTransport(trust)
 	}
 	return &http.Client{Transport: &operator{next: transport, secret: secret}}
+}
+
+// newTransport returns a transport of HTTP/1.1, as package client has. With HTTP/2, probes would wait on the same dead connection as
+// the requests.
+func newTransport(trust *tls.Config) *http.Transport {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.TLSClientConfig = trust.Clone()
+	transport.Protocols = new(http.Protocols)
+	transport.Protocols.SetHTTP1(true)
+	return transport
 }
 
 type operator struct {
@@ -172,7 +181,11 @@ func (n nodes) signer(ctx context.Context, urls []*url.URL) func() string {
 		return nil
 	}
 	trust, _ := n.trust() // an error was told before
-	c, err := client.New([]string{urls[0].String()}, client.Options{TLS: trust, UserAgent: "dunlin-cli"})
+	var endpoints []string
+	for _, u := range urls {
+		endpoints = append(endpoints, u.String())
+	}
+	c, err := client.New(endpoints, client.Options{TLS: trust, UserAgent: "dunlin-cli"})
 	if err != nil {
 		return nil
 	}

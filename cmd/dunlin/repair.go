@@ -13,6 +13,7 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/stuck"
 )
 
 type repairCmd struct {
@@ -25,19 +26,20 @@ type repairCmd struct {
 func (repairCmd) Help() string {
 	return `Makes every live member compare all keys that it owns with their other replicas and mend what differs, whatever
 the digests say. Replicas do this by themselves for what differs; use it after a disk was damaged. Interrupting the
-command does not stop the repair.`
+command does not stop the repair. If the rest waits for a member that is down, the command ends and names it.`
 }
 
 const repairPause = 500 * time.Millisecond
 
 // repairing is one node's repair.
 type repairing struct {
-	name   string
-	client *client.Client
-	node   string // whom the client's node asks; empty: itself
-	bar    *mpb.Bar
-	now    client.Repair
-	err    error
+	name    string
+	client  *client.Client
+	node    string // whom the client's node asks; empty: itself
+	bar     *mpb.Bar
+	now     client.Repair
+	err     error
+	waiting stuck.Detector
 }
 
 // Run starts the repair of every live member and shows how far each is.
@@ -104,7 +106,7 @@ func (c *repairCmd) start(ctx context.Context) ([]*repairing, error) {
 		}
 		r := &repairing{name: m.Name, client: cluster, node: m.Name}
 		err := cluster.StartRepairAt(ctx, m.Name, c.Partition)
-		if p, ok := errors.AsType[*client.Problem](err); ok && (p.Status == http.StatusBadGateway || p.Parameter == "node") {
+		if p, ok := errors.AsType[*client.Problem](err); ok && (p.Status == http.StatusBadGateway && !timedOut(p) || p.Parameter == "node") {
 			err = r.startDirectly(ctx, c.nodes, m, c.Partition) // one of the two nodes is of an older program
 		}
 		if p, ok := errors.AsType[*client.Problem](err); ok && c.Partition >= 0 && strings.Contains(p.Detail, "no primary") {
@@ -119,6 +121,11 @@ func (c *repairCmd) start(ctx context.Context) ([]*repairing, error) {
 		return nil, errors.New("no member is alive that owns partitions")
 	}
 	return all, nil
+}
+
+// timedOut reports whether a node has waited in vain for the member that a request names.
+func timedOut(p *client.Problem) bool {
+	return strings.Contains(p.Detail, context.DeadlineExceeded.Error())
 }
 
 // startDirectly asks the member at the address that it tells others.
@@ -136,18 +143,24 @@ func (r *repairing) startDirectly(ctx context.Context, n nodes, m client.Member,
 
 // look asks how far the repair is, and reports whether it still runs.
 func (r *repairing) look(ctx context.Context) bool {
+	if r.err != nil {
+		return false
+	}
 	now, err := r.client.RepairProgressAt(ctx, r.node)
 	if err != nil {
 		r.err = err
 		r.stopBar()
 		return false
 	}
-	r.now, r.err = now, nil
+	r.now = now
+	if err := r.waiting.Repair(ctx, r.client, now); err != nil {
+		r.err = fmt.Errorf("%w; the repair goes on when the member is back", err)
+	}
 	if r.bar != nil {
 		r.bar.SetTotal(int64(now.Total), false)
 		r.bar.SetCurrent(int64(now.Done))
 	}
-	if now.State == "running" {
+	if now.State == "running" && r.err == nil {
 		return true
 	}
 	r.stopBar()

@@ -1,13 +1,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
@@ -26,42 +30,70 @@ type spreader struct {
 // connect returns a client that spreads requests over the nodes given, or over the live members that answer here. It also
 // returns the id of their cluster.
 func (l spreader) connect(ctx context.Context) (*client.Client, string, error) {
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.MaxIdleConns, transport.MaxIdleConnsPerHost = 0, l.connections
-	transport.ResponseHeaderTimeout = 70 * time.Second // a node that is not frozen answers within 60 s
-	transport.Protocols = new(http.Protocols)
-	transport.Protocols.SetHTTP1(true) // as package client does
 	urls, err := l.urls(ctx)
-	if err == nil {
-		transport.TLSClientConfig, err = l.trust()
-	}
 	if err != nil {
 		return nil, "", err
 	}
+	trust, err := l.trust()
+	if err != nil {
+		return nil, "", err
+	}
+	transport := newTransport(trust)
+	transport.MaxIdleConns, transport.MaxIdleConnsPerHost = 0, l.connections
+	var connected atomic.Bool
+	var failures atomic.Int64
 	opt := l.options
 	opt.HTTPClient = &http.Client{Transport: transport}
+	opt.OnRetry = func(err error) {
+		switch {
+		case !connected.Load() && failures.Add(1) == int64(len(urls)):
+			fmt.Fprintf(l.notes, "the cluster does not answer yet: %s\n", oneLine(plain(err).Error()))
+		case connected.Load() && l.options.OnRetry != nil:
+			l.options.OnRetry(err)
+		}
+	}
 	c, err := l.client(urls, opt)
 	if err != nil {
 		return nil, "", err
 	}
-	id, err := l.clusterID(ctx, urls, opt)
+	id, err := l.clusterID(ctx, c, urls)
+	connected.Store(true)
 	return c, id, err
 }
 
+// awaitID asks for the cluster's id until a node gives a lasting answer, or ctx ends.
+func awaitID(ctx context.Context, c *client.Client) (string, error) {
+	var last error
+	for {
+		id, err := c.ClusterID(ctx)
+		if ctx.Err() != nil {
+			return id, cmp.Or(last, err)
+		}
+		if err == nil || !unavailable(err) {
+			return id, err
+		}
+		last = err
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// unavailable reports whether err says that no node serves at the moment.
+func unavailable(err error) bool {
+	if p, ok := errors.AsType[*client.Problem](err); ok {
+		return p.Retryable || p.Status == http.StatusTooManyRequests || p.Status >= http.StatusBadGateway && p.Status <= http.StatusGatewayTimeout
+	}
+	_, failed := errors.AsType[net.Error](err)
+	return failed || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
 // clusterID waits for the cluster to answer, and returns its id. If a proxy hides that, the URLs stand for it.
-func (l spreader) clusterID(ctx context.Context, urls []string, opt client.Options) (string, error) {
-	var once sync.Once
-	opt.Tries = 1 << 20 // bounded by giveUp
-	opt.OnRetry = func(err error) {
-		once.Do(func() { fmt.Fprintf(l.notes, "the cluster does not answer yet: %s\n", oneLine(plain(err).Error())) })
-	}
-	c, err := l.client(urls, opt)
-	if err != nil {
-		return "", err
-	}
+func (l spreader) clusterID(ctx context.Context, c *client.Client, urls []string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.giveUp)
 	defer cancel()
-	id, err := c.ClusterID(ctx)
+	id, err := awaitID(ctx, c)
 	refused, ok := errors.AsType[*client.Problem](err)
 	if ok && refused.Status == http.StatusForbidden { // a user of some buckets
 		if id, err := c.Bucket(l.bucket).ClusterID(ctx); err == nil {
@@ -94,8 +126,6 @@ func (l spreader) urls(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	defer first.Close()
-	ctx, cancel := context.WithTimeout(ctx, 2*probeTimeout)
-	defer cancel()
 	members, err := first.Members(ctx)
 	if err != nil {
 		return nil, plain(err)
@@ -104,17 +134,21 @@ func (l spreader) urls(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, plain(err)
 	}
-	var urls []string
-	for _, m := range members {
+	urls := make([]string, len(members))
+	var asking sync.WaitGroup
+	for i, m := range members {
 		if region != "" && m.Region != region { // local reads and writes meet only within a region
 			continue
 		}
-		// A member's address may be of a network that this machine is not in.
-		if u := m.BaseURL(); m.Alive && u != "" && l.mayTell(u) && l.answersAt(ctx, u) {
-			urls = append(urls, u)
-		}
+		asking.Go(func() {
+			// A member's address may be of a network that this machine is not in.
+			if u := m.BaseURL(); m.Alive && u != "" && l.mayTell(u) && l.answersAt(ctx, u) {
+				urls[i] = u
+			}
+		})
 	}
-	if len(urls) == 0 {
+	asking.Wait()
+	if urls = slices.DeleteFunc(urls, func(u string) bool { return u == "" }); len(urls) == 0 {
 		urls = first.Endpoints()
 	}
 	return urls, nil

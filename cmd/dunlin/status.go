@@ -20,7 +20,7 @@ import (
 type statusCmd struct {
 	nodes   `embed:""`
 	Output  string        `enum:"table,json" default:"table" short:"o" placeholder:"table|json" help:"How to print."`
-	Timeout time.Duration `default:"5s" placeholder:"DURATION" help:"How long to wait for an answer."`
+	Timeout time.Duration `default:"10s" placeholder:"DURATION" help:"How long to wait for an answer."`
 
 	Watch    bool          `short:"w" help:"Go on, and show transfers too: in place on a terminal, else what has changed, line by line. Ctrl-C ends."`
 	Interval time.Duration `default:"1s" placeholder:"DURATION" help:"How often --watch looks, 100ms or more."`
@@ -87,7 +87,7 @@ func (c *statusCmd) look(ctx context.Context, cluster *client.Client) (clusterSt
 	}
 	st.Members, st.ClockOffset = overview.Members, ownClockOffset(overview.Clock, sent, time.Now())
 	st.Region, st.Regions = overview.Region, overview.Regions
-	st.Replication = overview.Replication
+	st.URL, st.Replication = overview.Endpoint, overview.Replication
 	for _, m := range st.Members {
 		if !m.Alive && m.IsMember() {
 			st.NotAlive = append(st.NotAlive, m.Name)

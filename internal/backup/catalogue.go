@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/stuck"
 )
 
 // catalogue reads the buckets with their properties, and the users.
@@ -129,11 +130,13 @@ func setProperties(ctx context.Context, c *client.Client, b *client.Bucket, p cl
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
+	var waiting stuck.Detector
 	for changing := false; ; {
 		everywhere, err := b.SetProperties(ctx, p)
 		if err == nil && (p["n"] != nil || p["consistency"] != nil) { // changes of the layout are made one at a time
 			t, unknown := c.Transfers(ctx)
 			changing = unknown == nil && t.Changing
+			err = waiting.Change(ctx, c, t)
 		}
 		if err != nil || everywhere && !changing {
 			return err

@@ -41,6 +41,7 @@ var floors = map[string]int{
 	"internal/proof/grafana":    0, // in a module of its own
 	"internal/admission":        1,
 	"internal/bulk":             1, // knows the cluster through client only
+	"internal/stuck":            1, // knows the cluster through client only
 	"internal/backup":           2,
 	"internal/paxos":            1,
 	"internal/staleness":        2, // pure: predicts
