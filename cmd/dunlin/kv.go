@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/config"
 )
 
 type kvCmd struct {
@@ -187,15 +188,7 @@ func (t target) arguments() string {
 }
 
 // quoteArg is s as one word of a shell.
-func quoteArg(s string) string {
-	plain := func(r rune) bool {
-		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-/:@", r))
-	}
-	if s != "" && !strings.ContainsFunc(s, plain) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
+func quoteArg(s string) string { return config.ShellWord(s) }
 
 // printJSON writes an object in the form of the HTTP interface.
 func printJSON(w io.Writer, o *client.Object) error {

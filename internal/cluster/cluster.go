@@ -47,6 +47,7 @@ type Cluster struct {
 	journal   atomic.Pointer[Journal]
 	outage    atomic.Pointer[outage] // nil: in service; set with mu held
 	counts    counters
+	reach     reach
 	fatal     chan error
 
 	common   atomic.Pointer[commonCapabilities] // nil: not compared yet
@@ -369,6 +370,7 @@ func (c *Cluster) run(ctx context.Context) {
 		if ticked {
 			c.flush()
 			c.meetRestarted()
+			c.checkReach()
 			c.tellFrames(ctx)
 			c.saveFrames(false)
 			c.pollProgress()

@@ -52,6 +52,12 @@ type peerRecord struct {
 	Capabilities Capabilities // of that start's program; in a file of its own, which older programs leave alone
 }
 
+// HasLayout reports whether the state is that of a node that is or was a member.
+func HasLayout(s State) bool {
+	b, _ := s.Load(keyEpochs) // New reports a file that it cannot read
+	return b != nil
+}
+
 func encodeStarts(ids []uint64) []byte { return wire.Marshal(persistVersion, &ids) }
 
 func decodeStarts(b []byte) (ids []uint64, err error) {

@@ -37,6 +37,7 @@ func (c *Cluster) Handlers() map[string]peer.Handler {
 func (c *Cluster) Connect(peers Caller) { c.peersRPC = peers }
 
 func (c *Cluster) serveLive(context.Context, ring.NodeID, []byte) ([]byte, error) {
+	c.noteCall()
 	s := c.decidedState()
 	if len(s.Layouts) == 0 {
 		return nil, errNoLayout

@@ -127,6 +127,9 @@ func (c *Cluster) Ready() error {
 	if reason == "" {
 		return nil
 	}
+	if unreached := c.Unreached(); unreached != "" && !c.Stopped() && gone == "" {
+		reason = unreached + "; " + reason
+	}
 	return errors.New("not ready: " + reason)
 }
 

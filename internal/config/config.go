@@ -24,7 +24,7 @@ type Config struct {
 	HTTP      string `name:"http" env:"DUNLIN_HTTP" default:":8000" placeholder:"HOST:PORT" group:"Addresses" help:"Where clients are answered."`
 	RPC       string `name:"rpc" env:"DUNLIN_RPC" default:":8100" placeholder:"HOST:PORT" group:"Addresses" help:"Where other nodes are answered."`
 	Gossip    string `name:"gossip" env:"DUNLIN_GOSSIP" default:":8200" placeholder:"HOST:PORT" group:"Addresses" help:"Where membership is gossiped, TCP and UDP."`
-	Advertise string `name:"advertise" env:"DUNLIN_ADVERTISE" placeholder:"HOST" group:"Addresses" help:"The host that others reach this node by, without a port. Found from the network interface when not given."`
+	Advertise string `name:"advertise" env:"DUNLIN_ADVERTISE" placeholder:"HOST" group:"Addresses" help:"The host that others reach this node by, without a port. Without it, the address in the network of the seeds."`
 
 	Seeds            []Seed `name:"seeds" env:"DUNLIN_SEEDS" kind:"optional" placeholder:"NAME@HOST:PORT" group:"Cluster" help:"Gossip addresses of nodes to start with. A fresh node that finds its own name here is a founder and waits for the others; another one joins. Without seeds: a cluster of one."`
 	Cluster          string `name:"cluster" env:"DUNLIN_CLUSTER" default:"dunlin" group:"Cluster" help:"Cluster name. Nodes of another cluster are refused."`

@@ -30,7 +30,7 @@ type Entry struct {
 func LoadFile(path string) (map[string]Entry, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, err
+		return nil, AboutAccess(err)
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, maxFile+1))

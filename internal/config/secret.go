@@ -39,14 +39,14 @@ func (c Config) WithSecret() (Config, error) {
 	if c.SecretFile != "" {
 		secret, err := ReadSecret(c.SecretFile)
 		if err != nil {
-			return c, Problem("secret-file", err)
+			return c, Problem("secret-file", AboutAccess(err))
 		}
 		c.Secret, c.SecretFile = secret, ""
 	}
 	if c.SecretAcceptFile != "" {
 		secret, err := ReadSecret(c.SecretAcceptFile)
 		if err != nil {
-			return c, Problem("secret-accept-file", err)
+			return c, Problem("secret-accept-file", AboutAccess(err))
 		}
 		c.SecretAccept, c.SecretAcceptFile = secret, ""
 	}

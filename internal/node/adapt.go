@@ -191,6 +191,9 @@ func (v view) Ready() error {
 
 // Degraded implements admin.Cluster.
 func (v view) Degraded() (lines []string) {
+	if unreached := v.Unreached(); unreached != "" {
+		lines = append(lines, unreached)
+	}
 	if apart := v.Apart(); apart != "" {
 		lines = append(lines, apart)
 	}

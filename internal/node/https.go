@@ -29,7 +29,7 @@ func (n *Node) listenTLS(ctx context.Context) (err error) {
 	}
 	files := certs.Files{Cert: n.cfg.TLSCert, Key: n.cfg.TLSKey, ClientCA: n.cfg.TLSClientCA}
 	if n.secured.certs, err = certs.NewServer(files, n.log); err != nil {
-		return config.Problem(settingOf(files, err), err)
+		return config.Problem(settingOf(files, err), config.AboutAccess(err))
 	}
 	if n.secured.listener, err = listenForClients(ctx, n.cfg.HTTPS); err != nil {
 		return config.Problem("https", fmt.Errorf("cannot listen on %s: %w", n.cfg.HTTPS, err))

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -157,7 +158,7 @@ func Start(ctx context.Context, cfg config.Config, log *slog.Logger, deps Deps) 
 		n.serveProfiles, n.openDir, n.decideAccess, n.listen, n.listenTLS, n.loadCluster, n.openStore, n.joinParts, n.startTransport, n.startCluster, n.sampleVitals, n.serveClients,
 	} {
 		if err := step(ctx); err != nil {
-			return nil, errors.Join(err, n.Stop())
+			return nil, errors.Join(aboutOwner(err, cfg.Data, os.Geteuid()), n.Stop())
 		}
 	}
 	return n, nil
@@ -193,6 +194,7 @@ func (n *Node) openDir(context.Context) error {
 	if n.dir != nil {
 		return nil
 	}
+	n.warnOfRoot()
 	dir, err := storage.OpenDir(n.cfg.Data, n.cfg.Cluster)
 	if err != nil {
 		setting := "data"
@@ -266,7 +268,7 @@ func (n *Node) minFree() uint64 {
 
 // loadCluster reads what the node knows of its cluster, and prepares to find the others.
 func (n *Node) loadCluster(ctx context.Context) error {
-	host, ip, err := advertised(ctx, n.cfg)
+	host, ip, err := n.advertised(ctx)
 	if err != nil {
 		return err
 	}
