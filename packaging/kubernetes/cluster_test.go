@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	apps "k8s.io/api/apps/v1"
 	"k8s.io/apimachinery/pkg/labels"
 )
 
@@ -25,14 +24,15 @@ const (
 	endpointDelay = time.Second     // the service sends requests to a deleted pod for so long
 )
 
-// cluster does for the manifest what the controllers of Kubernetes would do.
+// cluster runs the pods of its controller as containers, all from one image. It also plays kubelet, DNS and service.
 type cluster struct {
 	manifest
-	t      *testing.T
-	name   string // of the network, and the prefix of containers
-	dir    string
-	dns    *dns
-	lastIP netip.Addr
+	controller *controller
+	t          *testing.T
+	name       string // of the network, and the prefix of containers
+	dir        string
+	dns        *dns
+	lastIP     netip.Addr
 
 	mu   sync.Mutex
 	pods map[int]*pod // by ordinal
@@ -42,6 +42,7 @@ func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	m, _ := load(t)
 	c := &cluster{manifest: m, t: t, name: fmt.Sprint("dunlin-k8s-", os.Getpid()), dir: t.TempDir(), pods: map[int]*pod{}}
+	c.controller = newController(m, c)
 	c.lastIP = newNetwork(t, c.name)
 	c.dns = newDNS(t, c.lastIP, m.peers.Name)
 	resolver := fmt.Sprintf("nameserver %s\nsearch %s svc.cluster.local cluster.local\noptions ndots:5\n", c.lastIP, domain)
@@ -90,7 +91,7 @@ func (c *cluster) volume(name, pod string) string {
 	return dir
 }
 
-func (c *cluster) podName(ordinal int) string { return fmt.Sprint(c.set.Name, "-", ordinal) }
+func (c *cluster) podName(ordinal int) string { return c.controller.podName(ordinal) }
 
 func (c *cluster) deleteClaim(ordinal int) {
 	c.must(os.RemoveAll(c.volume(c.set.Spec.VolumeClaimTemplates[0].Name, c.podName(ordinal))))
@@ -127,8 +128,8 @@ func (c *cluster) create(ordinal int, ip netip.Addr) {
 	c.t.Cleanup(func() { delayed.Stop() })
 }
 
-// delete ends a pod as Kubernetes does: the service forgets it while preStop runs, then it gets SIGTERM.
-func (c *cluster) delete(ordinal int) {
+// stop ends a pod as Kubernetes does: the service forgets it while preStop runs, then it gets SIGTERM.
+func (c *cluster) stop(ordinal int) {
 	c.t.Helper()
 	p := c.pods[ordinal]
 	p.endProbes()
@@ -156,40 +157,36 @@ func (c *cluster) kill(ordinal int) {
 	c.mu.Unlock()
 }
 
-// available waits until every pod has been ready for minReadySeconds.
-func (c *cluster) available() {
+func (c *cluster) start(ordinal int)    { c.create(ordinal, c.newIP()) }
+func (c *cluster) pass(d time.Duration) { time.Sleep(d) }
+
+func (c *cluster) readyFor(ordinal int) (time.Duration, bool) {
+	if since := c.pods[ordinal].readySince.Load(); since != nil {
+		return time.Since(*since), true
+	}
+	return 0, false
+}
+
+func (c *cluster) status(ordinal int) (string, error) {
+	return tryDocker("exec", c.pods[ordinal].container, "/dunlin", "status")
+}
+
+// syncUntil runs the controller until a condition holds.
+func (c *cluster) syncUntil(what string, holds func() bool) {
 	c.t.Helper()
 	until(c.t, func() error {
-		for _, p := range c.all() {
-			if since := p.readySince.Load(); since == nil || time.Since(*since) < seconds(c.set.Spec.MinReadySeconds) {
-				return fmt.Errorf("%s is not available", p.name)
-			}
+		if c.controller.sync(); !holds() {
+			return errors.New("not " + what)
 		}
 		return nil
 	})
 }
 
+// scale is kubectl scale. It waits until there are so many pods.
 func (c *cluster) scale(replicas int) {
 	c.t.Helper()
-	for len(c.pods) > replicas {
-		c.delete(len(c.pods) - 1)
-	}
-	for len(c.pods) < replicas {
-		if c.set.Spec.PodManagementPolicy != apps.ParallelPodManagement {
-			c.available()
-		}
-		c.create(len(c.pods), c.newIP())
-	}
-}
-
-// roll replaces one pod after the other, from the highest ordinal down. Each gets a new address.
-func (c *cluster) roll() {
-	c.t.Helper()
-	for ordinal := len(c.pods) - 1; ordinal >= 0; ordinal-- {
-		c.delete(ordinal)
-		c.create(ordinal, c.newIP())
-		c.available()
-	}
+	*c.set.Spec.Replicas = int32(replicas)
+	c.syncUntil("scaled", func() bool { return len(c.pods) == replicas })
 }
 
 // restartAll kills all pods, and then starts each at the address that next returns.

@@ -43,8 +43,9 @@ spec:
   replicas: 3 # before you lower this, run "dunlin leave" for each pod that will go
   serviceName: dunlin-peers
   podManagementPolicy: Parallel # the founders wait for each other
-  updateStrategy: {type: RollingUpdate}
-  minReadySeconds: 10 # a restarted node gets the writes that it missed, before the next one stops
+  # With Parallel, a RollingUpdate stops a pod even while another is down. Run the script "roll" after you change the template.
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
+  minReadySeconds: 10 # roll waits at least so long after a new pod is ready
   selector:
     matchLabels: {app.kubernetes.io/name: dunlin}
   template:
@@ -77,7 +78,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: dunlin}
       containers:
         - name: dunlin
-          image: registry.invalid/dunlin:latest # replace with the image that you have pushed
+          image: registry.invalid/dunlin:VERSION # the image that you have pushed; give each build a tag of its own
           imagePullPolicy: IfNotPresent
           command: [/dunlin, serve]
           env:

@@ -26,7 +26,7 @@ func TestLifeOfAStatefulSet(t *testing.T) {
 	docker(t, "image", "inspect", image) // docker run would pull a stranger's image of that name
 	c := newCluster(t)
 	c.scale(int(*c.set.Spec.Replicas))
-	c.available()
+	c.syncUntil("available", func() bool { return c.controller.available == len(c.pods) })
 	if c.dns.misses() == 0 {
 		t.Log("the pods started so slowly that their names were not late")
 	}
@@ -43,8 +43,11 @@ func TestLifeOfAStatefulSet(t *testing.T) {
 	}
 	after("founded", 3)
 
-	c.roll()
-	after("rolling update", 3)
+	c.controller.setImage("registry.invalid/dunlin:next")
+	if out, err := c.controller.roll(t); err != nil || !strings.Contains(out, "replaced 3 of 3") {
+		t.Fatalf("roll: %v\n%s", err, out)
+	}
+	after("upgraded", 3)
 
 	c.scale(5)
 	after("scaled up", 5)
@@ -71,9 +74,9 @@ func TestLifeOfAStatefulSet(t *testing.T) {
 		}
 		return nil
 	})
-	c.delete(3)
+	c.stop(3)
 	c.deleteClaim(3)
-	c.scale(4)
+	c.start(3)
 	after("scaled up again", 4)
 
 	c.kill(2)
