@@ -1,20 +1,25 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
-	"syscall"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/supervise"
 )
 
-// exitNoLock is the exit code of a command that did not get its lock, or lost it: EX_TEMPFAIL of sysexits.h.
-const exitNoLock = 75
+const (
+	exitNoLock        = 75 // the command did not get its lock, or lost it: EX_TEMPFAIL of sysexits.h
+	exitNotExecutable = 126
+	exitNoSuchCommand = 127
+)
 
 type lockCmd struct {
 	nodes   `embed:""`
@@ -22,142 +27,150 @@ type lockCmd struct {
 	Key     string         `arg:"" help:"Name of the lock, any text."`
 	Command []string       `arg:"" help:"The command and its arguments, after --."`
 	TTL     time.Duration  `name:"ttl" default:"30s" placeholder:"DURATION" help:"How long the lock outlives this process if it crashes; at least 1s."`
-	Wait    *time.Duration `placeholder:"DURATION" help:"Give up if the lock is still held after so long; 0 does not wait. Without it, wait for ever."`
+	Wait    *time.Duration `placeholder:"DURATION" help:"Give up if the lock is still held after so long; 0 does not wait. Without it, wait for ever, or to the end of the period."`
+	Holder  string         `placeholder:"NAME" help:"What dunlin holder shows to others, such as an address. Default: the host's name and the process id."`
+
+	OncePer      *time.Duration `placeholder:"PERIOD" help:"Run the command only if no machine has started it in this period, such as 1h or 24h. Periods are aligned to UTC."`
+	UntilSuccess bool           `help:"With --once-per: only a run that exits with 0 counts, so another machine repeats a failed one."`
+
+	LeaveChildren    bool   `help:"Release the lock when the command exits, even if processes that it started still run."`
+	ConflictExitCode *uint8 `short:"E" placeholder:"CODE" help:"Exit code if the command did not run because of another holder. Default: 75, or 0 if the period has had its run."`
+	LostExitCode     uint8  `default:"75" placeholder:"CODE" help:"Exit code if the lock was lost after the command had started."`
 }
 
 // Help is shown below the flags of lock.
 func (lockCmd) Help() string {
 	return `Takes the lock, runs the command, renews the lock meanwhile, and releases it. The command finds the lock's fence in DUNLIN_FENCE.
-If the lock is lost, the command gets SIGTERM, and SIGKILL a twentieth of --ttl later.
+If the lock is lost, the command and its children get SIGTERM, and SIGKILL a twentieth of --ttl later.
 The exit code is the command's, or 75 if the lock was held by another or was lost.`
 }
 
 // Run runs the command under the lock.
 func (c *lockCmd) Run(ctx context.Context, s *streams) error {
-	if c.TTL < time.Second {
-		return fmt.Errorf("--ttl: %s is too short; use at least 1s", c.TTL)
+	if err := c.check(); err != nil {
+		return err
 	}
-	if _, err := exec.LookPath(c.Command[0]); err != nil { // before any waiting
-		return &exitCode{127, err}
-	}
-	lock, err := c.take(ctx, s)
+	path, err := findCommand(c.Command[0]) // before any waiting
 	if err != nil {
 		return err
 	}
-	ran := c.supervise(ctx, s, lock)
-	releasing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*slack)
-	defer cancel()
-	switch err := lock.Unlock(releasing); {
-	case errors.Is(err, client.ErrLockLost):
-		return &exitCode{exitNoLock, c.named(err)}
-	case err != nil:
-		fmt.Fprintf(s.err, "dunlin: %v; the lock is free within %s\n", c.named(err), c.TTL)
+	cmd := &supervise.Command{
+		Path: path, Args: c.Command, Env: os.Environ(), Stdin: s.in, Stdout: s.out, Stderr: s.err,
+		Grace: c.TTL / 20, LeaveChildren: c.LeaveChildren,
+		OnLinger: func(pids []int) {
+			fmt.Fprintf(s.err, "dunlin: the command has ended, but its processes %v still run; the lock is held until they end (see --leave-children)\n", pids)
+		},
 	}
-	return ran
+	began := time.Now()
+	cl, err := c.connect(ctx, client.Options{})
+	if err != nil {
+		return err
+	}
+	b := cl.Bucket(c.Bucket)
+	if c.OncePer != nil {
+		return c.runOnce(ctx, s, b, cmd, periodAt(began, *c.OncePer, c.Key))
+	}
+	lock, err := c.take(ctx, b, func(held error) { fmt.Fprintf(s.err, "dunlin: %v; waiting\n", c.named(held)) })
+	if err != nil {
+		return err
+	}
+	result, err := runUnder(ctx, lock, cmd)
+	return c.release(ctx, s, lock, result, err)
+}
+
+func (c *lockCmd) check() error {
+	switch {
+	case c.TTL < time.Second:
+		return fmt.Errorf("--ttl: %s is too short; use at least 1s", c.TTL)
+	case c.OncePer != nil && (*c.OncePer < time.Second || *c.OncePer > longestPeriod || *c.OncePer%time.Second != 0):
+		return fmt.Errorf("--once-per: %s is no period; use whole seconds from 1s to a year, such as 10m or 24h", *c.OncePer)
+	case c.UntilSuccess && c.OncePer == nil:
+		return errors.New("--until-success needs --once-per")
+	}
+	return nil
+}
+
+// findCommand returns the path of a program, or an error with the exit code that a shell would give.
+func findCommand(name string) (string, error) {
+	path, err := exec.LookPath(name)
+	switch {
+	case err == nil:
+		return path, nil
+	case errors.Is(err, exec.ErrNotFound) && !strings.Contains(name, "/"):
+		for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+			if info, err := os.Stat(filepath.Join(dir, name)); err == nil && info.Mode().IsRegular() {
+				return "", &exitCode{exitNotExecutable, fmt.Errorf("%s is not executable", filepath.Join(dir, name))}
+			}
+		}
+		return "", &exitCode{exitNoSuchCommand, err}
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, exec.ErrDot):
+		return "", &exitCode{exitNoSuchCommand, err}
+	}
+	return "", &exitCode{exitNotExecutable, err}
 }
 
 func (c *lockCmd) named(err error) error { return target{Bucket: c.Bucket, Key: c.Key}.named(err) }
 
-// take takes the lock. If it has to wait, it says for whom.
-func (c *lockCmd) take(ctx context.Context, s *streams) (*client.Lock, error) {
-	cl, err := c.connect(ctx, client.Options{})
-	if err != nil {
-		return nil, err
+// conflict is the error of a command that did not run because of another holder.
+func (c *lockCmd) conflict(code int, reason error) error {
+	if c.ConflictExitCode != nil {
+		code = int(*c.ConflictExitCode)
 	}
-	b := cl.Bucket(c.Bucket)
-	lock, err := b.Lock(ctx, c.Key, client.LockOptions{TTL: c.TTL, NoWait: true})
-	if errors.Is(err, client.ErrLocked) && (c.Wait == nil || *c.Wait > 0) {
-		fmt.Fprintf(s.err, "dunlin: %v; waiting\n", c.named(err))
+	return &exitCode{code, reason}
+}
+
+// take takes the lock. It calls waiting before it waits for another holder.
+func (c *lockCmd) take(ctx context.Context, b *client.Bucket, waiting func(held error)) (*client.Lock, error) {
+	lock, err := b.Lock(ctx, c.Key, client.LockOptions{TTL: c.TTL, Holder: c.Holder, NoWait: true})
+	if held := err; errors.Is(held, client.ErrLocked) && (c.Wait == nil || *c.Wait > 0) {
+		waiting(held)
 		if c.Wait != nil {
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeoutCause(ctx, *c.Wait, fmt.Errorf("--wait %s is over", *c.Wait))
 			defer cancel()
 		}
-		if lock, err = b.Lock(ctx, c.Key, client.LockOptions{TTL: c.TTL}); err != nil && ctx.Err() != nil {
+		if lock, err = b.Lock(ctx, c.Key, client.LockOptions{TTL: c.TTL, Holder: c.Holder}); err != nil && ctx.Err() != nil {
 			err = fmt.Errorf("%w: %w", client.ErrLocked, context.Cause(ctx))
 		}
 	}
 	switch {
 	case errors.Is(err, client.ErrLocked):
-		return nil, &exitCode{exitNoLock, c.named(err)}
+		return nil, c.conflict(exitNoLock, c.named(err))
 	case err != nil:
 		return nil, c.named(err)
 	}
 	return lock, nil
 }
 
-// supervise runs the command to its end. If ctx ends, it passes SIGTERM on and keeps the lock while the command cleans up.
-func (c *lockCmd) supervise(ctx context.Context, s *streams, lock *client.Lock) error {
-	cmd := exec.Command(c.Command[0], c.Command[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = s.in, s.out, s.err
-	cmd.Env = append(os.Environ(), fmt.Sprint("DUNLIN_FENCE=", lock.Fence()))
-	// In a process group of its own, the command's children get its signals, too. But such a group cannot read from a terminal.
-	_, interactive := columns(s.in)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !interactive}
-	dieWithParent(cmd.SysProcAttr)
-	if err := cmd.Start(); err != nil {
-		return &exitCode{126, err}
+// runUnder runs the command while the lock lasts.
+func runUnder(ctx context.Context, lock *client.Lock, cmd *supervise.Command) (supervise.Result, error) {
+	if ctx.Err() != nil {
+		return supervise.Result{}, errors.New("interrupted before the command started")
 	}
-	pid := cmd.Process.Pid
-	if !interactive {
-		pid = -pid
-		defer guardGroup(cmd.Process.Pid)()
+	cmd.Env = append(cmd.Env, fmt.Sprint("DUNLIN_FENCE=", lock.Fence()))
+	result, err := cmd.Run(ctx, lock)
+	if _, notStarted := errors.AsType[*os.PathError](err); notStarted {
+		err = &exitCode{exitNotExecutable, err}
 	}
-	signal := func(sig syscall.Signal) { _ = syscall.Kill(pid, sig) } // the command may have ended
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
-	interrupted, lost := ctx.Done(), lock.Context().Done()
-	var kill <-chan time.Time
-	var killAt time.Time // zero: the lock is not lost
-	for {
-		select {
-		case err := <-ended:
-			if (lost == nil || ctx.Err() != nil) && !interactive {
-				endGroup(cmd.Process.Pid, cmp.Or(killAt, time.Now().Add(c.TTL/20)))
-			}
-			return exitOf(err)
-		case <-interrupted:
-			interrupted = nil
-			signal(syscall.SIGTERM)
-		case <-lost:
-			lost, kill, killAt = nil, time.After(c.TTL/20), time.Now().Add(c.TTL/20)
-			signal(syscall.SIGTERM)
-		case <-kill:
-			signal(syscall.SIGKILL)
-		}
-	}
+	return result, err
 }
 
-// endGroup gives the children that have outlived a command until the deadline, and then kills them.
-func endGroup(group int, deadline time.Time) {
-	for syscall.Kill(-group, 0) == nil && time.Now().Before(deadline) {
-		time.Sleep(10 * time.Millisecond)
+// release releases the lock, and returns the outcome of dunlin lock. If failed is not nil, the command has no result.
+func (c *lockCmd) release(ctx context.Context, s *streams, lock *client.Lock, result supervise.Result, failed error) error {
+	err := lock.Unlock(ctx)
+	lost := errors.Is(err, client.ErrLockLost)
+	if err != nil && !lost {
+		fmt.Fprintf(s.err, "dunlin: %v; the lock is free within %s\n", c.named(err), c.TTL)
 	}
-	_ = syscall.Kill(-group, syscall.SIGKILL) // the group may be empty
-}
-
-// guardGroup starts a shell that kills a process group if this process ends before it calls dismiss. Nobody renews the lock then,
-// and dieWithParent does not reach the command's children. Without a shell, the group has no guard.
-func guardGroup(group int) (dismiss func()) {
-	guard := exec.Command("/bin/sh", "-c", fmt.Sprintf("read x; kill -9 -%d", group))
-	guard.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // signals for this process's group must spare it
-	if _, err := guard.StdinPipe(); err != nil || guard.Start() != nil {
-		return func() {}
+	switch {
+	case failed != nil:
+		return failed
+	case lost:
+		return &exitCode{int(c.LostExitCode), c.named(err)}
+	case result.Expired:
+		return &exitCode{int(c.LostExitCode), c.named(fmt.Errorf("%w: it was not renewed in time", client.ErrLockLost))}
+	case result.CtrlC:
+		supervise.Interrupt()
 	}
-	return func() {
-		_ = guard.Process.Kill() // it may have ended
-		_ = guard.Wait()         // closes the pipe
-	}
-}
-
-// exitOf turns the end of a command into the exit code that a shell would show.
-func exitOf(err error) error {
-	exit, ok := errors.AsType[*exec.ExitError](err)
-	if !ok {
-		return err
-	}
-	if status, ok := exit.Sys().(syscall.WaitStatus); ok && status.Signaled() {
-		return &exitCode{code: 128 + int(status.Signal())}
-	}
-	return &exitCode{code: exit.ExitCode()}
+	return &exitCode{code: result.Code}
 }

@@ -1,15 +1,12 @@
 package main
 
 import (
-	"bufio"
-	"context"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
 	"os"
-	"os/exec"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,126 +15,226 @@ import (
 	"github.com/dunlindb/dunlin/internal/proof/testnode"
 )
 
-// outputAfter calls event after the first line of r, and returns the rest once all writers have ended.
-func outputAfter(t *testing.T, r io.Reader, event func()) string {
+// lockTest runs dunlin lock as processes against a real node. internal/supervise tests signals and terminals.
+type lockTest struct {
+	*testing.T
+	url   string
+	locks *client.Bucket
+}
+
+// start runs "dunlin lock FLAGS locks KEY -- sh -c SCRIPT".
+func (t lockTest) start(flags, key, script string) *process {
 	t.Helper()
-	lines := bufio.NewReader(r)
-	if _, err := lines.ReadString('\n'); err != nil {
+	return t.dunlin(append(strings.Fields("lock "+flags), "locks", key, "--", "sh", "-c", script)...)
+}
+
+func (t lockTest) dunlin(args ...string) *process {
+	t.Helper()
+	return launch(t.T, []string{"DUNLIN_URL=" + t.url}, args...)
+}
+
+// hold starts a command that runs until its input has a line, and exits with the number in that line.
+func (t lockTest) hold(flags, key string) *process {
+	t.Helper()
+	p := t.start(flags, key, `echo "holds $DUNLIN_PERIOD"; read code; exit $code`)
+	p.says(t.T, "holds")
+	return p
+}
+
+func (t lockTest) finish(p *process, code string) {
+	t.Helper()
+	if _, err := p.in.Write([]byte(code + "\n")); err != nil {
 		t.Fatal(err)
 	}
-	event()
-	rest, err := io.ReadAll(lines)
-	if err != nil {
-		t.Fatal(err)
+}
+
+func (t lockTest) ends(p *process, code int, text string) {
+	t.Helper()
+	if p.exits(t.T, code); !strings.Contains(p.output(), text) || text == "" && p.output() != "" {
+		t.Errorf("%q printed %q, want %q", p.Args, p.output(), text)
 	}
-	return string(rest)
+}
+
+func (t lockTest) isFree(key string) {
+	t.Helper()
+	if _, err := t.locks.Holder(t.Context(), key); !errors.Is(err, client.ErrNotFound) {
+		t.Errorf("the lock %s is not free: %v", key, err)
+	}
 }
 
 func TestLockCommand(t *testing.T) {
-	if url := os.Getenv("TEST_LOCK_URL"); url != "" { // this is the process that the test kills
-		args := []string{"lock", "--url", url, "--ttl=3s", "locks", "doomed", "--", "sh", "-c", `(echo; sleep 20; echo survived); true`}
-		run(t.Context(), args, &streams{in: strings.NewReader(""), out: os.Stdout, err: os.Stderr})
-		return
-	}
 	c := testnode.Start(t, func(c *config.Config) { c.Durability = config.DurabilityFsync })
-	url, locks := c.Endpoints()[0], c.Bucket("locks")
+	url := c.Endpoints()[0]
 	req, _ := http.NewRequest(http.MethodPut, url+"/buckets/locks?timeout=60s", strings.NewReader(`{"consistency":"strong"}`))
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
 	resp.Body.Close()
-	lock := func(ctx context.Context, out io.Writer, args ...string) (code int, stderr string) {
-		var errs strings.Builder
-		code = run(ctx, append([]string{"lock", "--url", url}, args...), &streams{in: strings.NewReader("input"), out: out, err: &errs})
-		return code, errs.String()
+	for name, test := range map[string]func(lockTest){
+		"exit codes":    lockTest.exitCodes,
+		"signals":       lockTest.signals,
+		"loss":          lockTest.loss,
+		"pause":         lockTest.pause,
+		"election":      lockTest.election,
+		"once":          lockTest.once,
+		"until success": lockTest.untilSuccess,
+		"long job":      lockTest.longJob,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(lockTest{t, url, c.Bucket("locks")})
+		})
 	}
-	// running starts a script under the lock, and returns when the script has printed a line.
-	running := func(ctx context.Context, script string) (ended <-chan string) {
-		r, w := io.Pipe()
-		result := make(chan string, 1)
-		go func() {
-			code, stderr := lock(ctx, w, "--ttl=3s", "locks", "k", "--", "sh", "-c", script)
-			w.Close()
-			result <- fmt.Sprint(code, " ", stderr)
-		}()
-		if _, err := bufio.NewReader(r).ReadString('\n'); err != nil {
-			t.Fatal(<-result)
-		}
-		return result
-	}
-	free := func(when string) {
-		t.Helper()
-		if _, err := locks.Get(t.Context(), "k", client.Read{}); !errors.Is(err, client.ErrNotFound) {
-			t.Errorf("the lock %s: %v", when, err)
-		}
-	}
+}
 
-	var out strings.Builder
-	if code, stderr := lock(t.Context(), &out, "locks", "k", "--", "sh", "-c", `cat; test "$DUNLIN_FENCE" -gt 0 && exit 7`); code != 7 || out.String() != "input" || stderr != "" {
-		t.Errorf("exit code %d, output %q, %s", code, out.String(), stderr)
+func (t lockTest) exitCodes() {
+	t.ends(t.start("", "k", `test "$DUNLIN_FENCE" -gt 0 && exit 7`), 7, "")
+	t.isFree("k")
+	dir := t.TempDir()
+	text := filepath.Join(dir, "text")
+	if err := os.WriteFile(text, nil, 0o600); err != nil {
+		t.Fatal(err)
 	}
-	free("after the command")
-
-	ctx, interrupt := context.WithCancel(t.Context())
-	ended := running(ctx, `trap "exit 3" TERM; echo; while :; do sleep 0.05; done 2>/dev/null`)
+	t.hold("--holder=ann", "k")
 	for _, c := range []struct {
 		args, text string
 		code       int
 	}{
-		{"--wait=0 locks k -- true", "held by", exitNoLock},
+		{"--wait=0 locks k -- true", `held by "ann"`, exitNoLock},
 		{"--wait=20ms locks k -- true", "--wait 20ms is over", exitNoLock},
-		{"lokcs k -- true", "not strong", 1},
+		{"--wait=0 -E 0 locks k -- false", "held by", 0},
+		{"-E 0 lokcs k -- true", "not strong", 1},
 		{"locks k -- no-such-command", "not found", 127},
+		{"locks k -- ./no-such-command", "no such file", 127},
+		{"locks k -- " + text, "permission denied", 126},
+		{"locks k -- " + dir, "directory", 126},
 		{"--ttl=0 locks k -- true", "--ttl", 1},
+		{"--once-per=0 locks k -- true", "--once-per", 1},
+		{"--until-success locks k -- true", "needs --once-per", 1},
 	} {
-		if code, stderr := lock(t.Context(), io.Discard, strings.Fields(c.args)...); code != c.code || !strings.Contains(stderr, c.text) {
-			t.Errorf("%s: exit code %d, %s", c.args, code, stderr)
+		t.ends(t.dunlin(strings.Fields("lock "+c.args)...), c.code, c.text)
+	}
+	t.ends(launch(t.T, []string{"PATH=" + dir}, "lock", "locks", "k", "--", "text"), 126, "not executable")
+}
+
+// A second signal ends other commands of dunlin at once. Here it belongs to the command.
+func (t lockTest) signals() {
+	p := t.start("", "signals", `trap 'echo first; trap "exit 3" TERM; echo armed' TERM; echo holds; while :; do sleep 0.05; done`)
+	p.says(t.T, "holds")
+	t.signal(p, syscall.SIGTERM)
+	p.says(t.T, "armed")
+	t.signal(p, syscall.SIGTERM)
+	t.ends(p, 3, "first")
+	t.isFree("signals")
+}
+
+func (t lockTest) loss() {
+	for flags, code := range map[string]int{"": exitNoLock, "-E 9 --lost-exit-code=10": 10} {
+		p := t.hold("--ttl=6s "+flags, "loss")
+		if _, err := t.locks.Delete(t.Context(), "loss", client.Write{}); err != nil {
+			t.Fatal(err)
+		}
+		t.ends(p, code, "lost")
+	}
+}
+
+// The command of a stopped dunlin lock has ended when the next holder starts.
+func (t lockTest) pause() {
+	pid := filepath.Join(t.TempDir(), "pid")
+	p := t.start("--ttl=6s", "pause", "echo $$ >"+pid+"; echo holds; read line")
+	p.says(t.T, "holds")
+	t.signal(p, syscall.SIGSTOP)
+	t.ends(t.start("", "pause", "kill -0 $(cat "+pid+") || echo alone"), 0, "alone")
+	t.signal(p, syscall.SIGCONT)
+	t.ends(p, exitNoLock, "lost")
+}
+
+func (t lockTest) signal(p *process, sig syscall.Signal) {
+	t.Helper()
+	if err := p.Process.Signal(sig); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (t lockTest) election() {
+	t.ends(t.dunlin("holder", "locks", "leader"), exitLockFree, "free")
+	t.ends(t.dunlin("holder", "lokcs", "leader"), 1, "not strong")
+	t.ends(t.dunlin("holder", "--watch", "lokcs", "leader"), 1, "not strong")
+	watch := t.dunlin("holder", "--watch", "-o", "json", "locks", "leader")
+	watch.says(t.T, "null\n")
+	first := t.hold("--holder=ann", "leader")
+	watch.says(t.T, `{"name":"ann","fence":`)
+	t.ends(t.dunlin("holder", "locks", "leader"), 0, "ann\n")
+	second := t.start("--holder=b\x1bob", "leader", "read line")
+	second.says(t.T, "waiting")
+	t.finish(first, "0")
+	watch.says(t.T, `{"name":"b\u001bob","fence":`)
+	t.ends(t.dunlin("holder", "locks", "leader"), 0, `"b\x1bob"`)
+}
+
+// yearly is a period that no test outlasts.
+const yearly = "--once-per=8760h "
+
+func (t lockTest) once() {
+	var machines []*process
+	for range 4 {
+		machines = append(machines, t.start(yearly+"-E 9", "once", "echo holds; read code; exit $code"))
+	}
+	var winner *process
+	eventually(t.T, "a run", func() bool {
+		for _, p := range machines {
+			if p.output() != "" {
+				winner = p
+			}
+		}
+		return winner != nil
+	})
+	for _, p := range machines {
+		if p != winner { // it ends while the job still runs
+			t.ends(p, 9, "")
 		}
 	}
-	interrupt()
-	if got := <-ended; got != "3 " {
-		t.Errorf("after an interrupt: %s", got)
-	}
-	free("after an interrupt")
+	t.finish(winner, "3")
+	t.ends(winner, 3, "holds")
+	t.ends(t.start(yearly, "once", "echo again"), 0, "")
+	t.isFree("once")
+}
 
-	// The shell ends at once, and its child ignores the signal. The child must not outlive the lock.
-	ctx, interrupt = context.WithCancel(t.Context())
-	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer r.Close()
-	go func() {
-		defer w.Close()
-		lock(ctx, w, "--ttl=3s", "locks", "k", "--", "sh", "-c", `exec 2>&-; (trap "" TERM; echo; sleep 20; echo survived); true`)
-	}()
-	if rest := outputAfter(t, r, interrupt); rest != "" {
-		t.Errorf("after an interrupt, a child has %s", rest)
-	}
+func (t lockTest) untilSuccess() {
+	const flags = yearly + "--until-success --ttl=6s"
+	failing := t.hold(flags, "retry")
+	t.finish(failing, "3")
+	t.ends(failing, 3, "holds 20")
+	t.signal(t.hold(flags, "retry"), syscall.SIGKILL)
+	succeeding, late := t.hold(flags, "retry"), t.start(flags, "retry", "echo again")
+	t.finish(succeeding, "0")
+	t.ends(succeeding, 0, "holds")
+	t.ends(late, 0, "")
+}
 
-	doomed := exec.Command(os.Args[0], "-test.run=^TestLockCommand$")
-	doomed.Env = append(os.Environ(), "TEST_LOCK_URL="+url)
-	output, err := doomed.StdoutPipe()
-	if err := errors.Join(err, doomed.Start()); err != nil {
-		t.Fatal(err)
-	}
-	kill := func() { // after a renewal, when the start of the command is surely complete
-		if o, err := locks.Get(t.Context(), "doomed", client.Read{}); err == nil {
-			_, _ = locks.Get(t.Context(), "doomed", client.Read{IfNoneMatch: o.ETag, Wait: time.Minute})
+func (t lockTest) longJob() {
+	earlier := t.hold("", "long")
+	t.ends(t.start("--once-per=1s", "long", "echo ran"), exitNoLock, "is over")
+	next := t.start(yearly, "long", "echo ran")
+	t.finish(earlier, "0")
+	t.ends(next, 0, "ran")
+}
+
+func TestPeriodsAreAlignedToUTC(t *testing.T) {
+	for _, c := range []struct {
+		now    string
+		length time.Duration
+		mark   string
+	}{
+		{"2026-03-04T03:00:00Z", time.Hour, "k@2026-03-04T03:00:00Z"},
+		{"2026-03-04T03:59:59Z", time.Hour, "k@2026-03-04T03:00:00Z"},
+		{"2026-03-04T01:00:00+02:00", 24 * time.Hour, "k@2026-03-03T00:00:00Z"},
+		{"2026-03-04T03:00:00Z", 168 * time.Hour, "k@2026-03-02T00:00:00Z"}, // a Monday
+	} {
+		now, err := time.Parse(time.RFC3339, c.now)
+		if got := periodAt(now, c.length, "k").mark; err != nil || got != c.mark {
+			t.Errorf("%s at %s: %s, %v", c.length, c.now, got, err)
 		}
-		_ = doomed.Process.Kill() // the output shows whether it has worked
-	}
-	if rest := outputAfter(t, output, kill); rest != "" {
-		t.Errorf("after a kill of dunlin lock, a child has %s", rest)
-	}
-	_ = doomed.Wait() // it was killed
-
-	ended = running(t.Context(), `trap "" TERM; echo; sleep 600; true`) // the child keeps the output open until it is killed, too
-	if _, err := locks.Delete(t.Context(), "k", client.Write{}); err != nil {
-		t.Fatal(err)
-	}
-	if got := <-ended; !strings.HasPrefix(got, "75 ") || !strings.Contains(got, "lost") {
-		t.Errorf("after the loss of the lock: %s", got)
 	}
 }

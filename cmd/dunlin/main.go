@@ -27,6 +27,7 @@ type cli struct {
 	Status     statusCmd     `cmd:"" help:"Show the members of a cluster, and whether all data is replicated."`
 	Kv         kvCmd         `cmd:"" help:"Read and write keys."`
 	Lock       lockCmd       `cmd:"" help:"Run a command while holding a lock in a strong bucket."`
+	Holder     holderCmd     `cmd:"" help:"Show or watch who holds a lock: the leader of an election."`
 	Import     loadCmd       `cmd:"" aliases:"load" help:"Write the records of a file (NDJSON, JSON, CSV) to a bucket, resumably."`
 	Export     exportCmd     `cmd:"" help:"Write the keys of a bucket as NDJSON or CSV."`
 	Bucket     bucketCmd     `cmd:"" help:"List buckets, show and set their properties, and drop them."`

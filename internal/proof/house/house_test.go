@@ -33,6 +33,7 @@ var floors = map[string]int{
 	"internal/proof/browser":    0, // in a module of its own
 	"internal/proof/openapi":    0, // in a module of its own
 	"internal/fleet":            0, // runs processes
+	"internal/supervise":        0, // runs a command under a lease
 	"internal/index":            0, // knows badger, and nothing of ours
 	"ring":                      1,
 	"vclock":                    1,

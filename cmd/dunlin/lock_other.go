@@ -1,8 +1,0 @@
-//go:build !linux
-
-package main
-
-import "syscall"
-
-// dieWithParent does nothing here: only guardGroup ends the child of a killed process.
-func dieWithParent(*syscall.SysProcAttr) {}
