@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/dunlindb/dunlin/client"
 )
@@ -18,8 +17,6 @@ const loneURL = "http://127.0.0.1:8000"
 // defaultURLs are asked in turn when no URL is given. All but loneURL are the first nodes of dev and of the compose files.
 var defaultURLs = []string{"http://127.0.0.1:8001", loneURL, "http://127.0.0.1:8002", "http://127.0.0.1:8003"}
 
-const fellowTimeout = time.Second // for further nodes to say which cluster they belong to
-
 // localURLs returns the first default URL that answers, and the later ones that are nodes of the same cluster and region.
 func (n nodes) localURLs(ctx context.Context) ([]string, error) {
 	for i, u := range defaultURLs {
@@ -28,6 +25,8 @@ func (n nodes) localURLs(ctx context.Context) ([]string, error) {
 		case u == loneURL:
 			return []string{u}, nil
 		default:
+			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+			defer cancel()
 			return n.fellows(ctx, slices.DeleteFunc(slices.Clone(defaultURLs[i:]), func(u string) bool { return u == loneURL })), nil
 		}
 	}
@@ -36,8 +35,6 @@ func (n nodes) localURLs(ctx context.Context) ([]string, error) {
 
 // fellows returns the first URL, and those others whose nodes are of its cluster and region. Any program may listen at a default port.
 func (n nodes) fellows(ctx context.Context, urls []string) []string {
-	ctx, cancel := context.WithTimeout(ctx, fellowTimeout)
-	defer cancel()
 	homes := make([]home, len(urls))
 	var asking sync.WaitGroup
 	for i, u := range urls {
