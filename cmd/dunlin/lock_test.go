@@ -131,7 +131,7 @@ func (t lockTest) signals() {
 
 func (t lockTest) loss() {
 	for flags, code := range map[string]int{"": exitNoLock, "-E 9 --lost-exit-code=10": 10} {
-		p := t.hold("--ttl=6s "+flags, "loss")
+		p := t.hold("--ttl=3s "+flags, "loss")
 		if _, err := t.locks.Delete(t.Context(), "loss", client.Write{}); err != nil {
 			t.Fatal(err)
 		}
@@ -142,7 +142,7 @@ func (t lockTest) loss() {
 // The command of a stopped dunlin lock has ended when the next holder starts.
 func (t lockTest) pause() {
 	pid := filepath.Join(t.TempDir(), "pid")
-	p := t.start("--ttl=6s", "pause", "echo $$ >"+pid+"; echo holds; read line")
+	p := t.start("--ttl=3s", "pause", "echo $$ >"+pid+"; echo holds; read line")
 	p.says(t.T, "holds")
 	t.signal(p, syscall.SIGSTOP)
 	t.ends(t.start("", "pause", "kill -0 $(cat "+pid+") || echo alone"), 0, "alone")
@@ -202,7 +202,7 @@ func (t lockTest) once() {
 }
 
 func (t lockTest) untilSuccess() {
-	const flags = yearly + "--until-success --ttl=6s"
+	const flags = yearly + "--until-success --ttl=3s"
 	failing := t.hold(flags, "retry")
 	t.finish(failing, "3")
 	t.ends(failing, 3, "holds 20")
