@@ -95,23 +95,34 @@ func (e etags) names(tag string) bool {
 	return slices.ContainsFunc(e.tags, func(t etag) bool { return t.tag == tag })
 }
 
-// rules returns the conditions in terms of versions, without If-Modified-Since.
+// rules returns the conditions in terms of versions, without If-Modified-Since. A weak tag counts too: a proxy that compresses has
+// changed the bytes of the answer, but the tag still names one version.
 func (c conditions) rules() kv.Conditions {
-	return kv.Conditions{Match: c.match.versions(false), NoneMatch: c.noneMatch.versions(true), UnmodifiedSince: c.unmodified}
+	return kv.Conditions{Match: c.match.versions(), NoneMatch: c.noneMatch.versions(), UnmodifiedSince: c.unmodified}
 }
 
-// versions returns the versions that the tags name in any form, or nil if the condition was not given. weak admits weak tags.
-func (e etags) versions(weak bool) *kv.Versions {
+// versions returns the versions that the tags name in any form, or nil if the condition was not given.
+func (e etags) versions() *kv.Versions {
 	if !e.given() {
 		return nil
 	}
 	v := &kv.Versions{Any: e.any}
 	for _, t := range e.tags {
-		if weak || !t.weak {
-			v.List = append(v.List, versionOfTag(t.tag))
-		}
+		v.List = append(v.List, versionOfTag(t.tag))
 	}
 	return v
+}
+
+// checkRead judges If-Match and If-Unmodified-Since for a read. A client may join the bytes of two such reads, so weak tags do not count.
+func (c conditions) checkRead(v kv.View) *web.Problem {
+	if !c.rules().Unchanged(v) {
+		return conditionFailed()
+	}
+	if len(c.match.tags) > 0 && !slices.ContainsFunc(c.match.tags, func(t etag) bool { return !t.weak && versionOfTag(t.tag) == v.Version }) {
+		return web.NewProblem(http.StatusPreconditionFailed, "precondition", "the key has this version, but a read takes no weak ETag in If-Match; "+
+			"a proxy that compresses adds the W/: send the ETag without it").About("If-Match")
+	}
+	return nil
 }
 
 // versionOfTag strips the form from an ETag.

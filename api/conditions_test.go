@@ -98,6 +98,18 @@ func TestConditionalWrites(t *testing.T) {
 	}
 }
 
+// A proxy that compresses marks ETags as weak.
+func TestWeakETags(t *testing.T) {
+	w := newWorld(t, Options{})
+	weak := "W/" + w.want(204, "PUT", "/kv/b/k", "one").Header().Get("ETag")
+	if p := problemOf(t, w.want(412, "GET", "/kv/b/k", "", "If-Match", weak)); p.Parameter != "If-Match" {
+		t.Errorf("the refusal of a read does not name the weak ETag: %+v", p)
+	}
+	w.want(204, "PUT", "/kv/b/k?since=W/%221%22", "two", "If-Match", weak, headerIdempotency, "a")
+	w.want(412, "PUT", "/kv/b/k", "three", "If-Match", weak)
+	w.want(204, "DELETE", "/kv/b/k", "", "If-Match", "W/"+w.want(200, "GET", "/kv/b/k", "").Header().Get("ETag"))
+}
+
 // A repeated request must not fail on the condition that its own first attempt made false.
 func TestConditionOfARepeatedWrite(t *testing.T) {
 	w := newWorld(t, Options{})

@@ -71,8 +71,8 @@ func (s shown) answerRead(w http.ResponseWriter, r *http.Request, cond condition
 			return s.refuse(unreadable(coding))
 		}
 	}
-	if !cond.rules().Unchanged(s.View) {
-		return s.refuse(conditionFailed())
+	if p := cond.checkRead(s.View); p != nil {
+		return s.refuse(p)
 	}
 	if tag := s.Version + string(f); !cond.isNews(s, tag) {
 		if !cond.noneMatch.names(tag) {

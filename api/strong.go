@@ -72,7 +72,7 @@ func (t target) checkConsistency(q web.Query) *web.Problem {
 // strongOptionsOf reads since, min and max, of a query or of a line of a batch.
 func strongOptionsOf(q web.Query) (o kv.StrongOptions, p *web.Problem) {
 	if s, given := q.Get("since"); given {
-		version, err := strconv.ParseUint(versionOfTag(strings.Trim(s, `"`)), 10, 64)
+		version, err := strconv.ParseUint(versionOfTag(strings.Trim(strings.TrimPrefix(s, "W/"), `"`)), 10, 64)
 		if err != nil {
 			return o, web.BadParameter("since", fmt.Sprintf("since=%q; use an ETag that the key had before the first attempt, or 0", web.Shorten(s)))
 		}

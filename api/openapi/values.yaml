@@ -109,7 +109,7 @@ components:
       in: header
       description: Lets the client repeat the write through any node, without a second effect if R + W > N.
       schema: {type: string, minLength: 1, maxLength: 255}
-    If-Match: {name: If-Match, in: header, description: Answer 412 unless the key has this ETag., schema: *text}
+    If-Match: {name: If-Match, in: header, description: Answer 412 unless the key has this ETag. A write also takes its weak form., schema: *text}
     If-None-Match:
       name: If-None-Match
       in: header
