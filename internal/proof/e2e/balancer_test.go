@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// balancer is a load balancer with the settings of docs/load-balancers.md: requests go to the nodes in turn, except to those whose latest
+// balancer is a plain load balancer that routes by /readyz: requests go to the nodes in turn, except to those whose latest
 // check failed. It tries another node only if no connection can be made, so that no request is made twice.
 type balancer struct {
 	*httptest.Server

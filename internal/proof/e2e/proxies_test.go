@@ -26,20 +26,22 @@ func TestProxies(t *testing.T) {
 	need(t, "proxies", errors.Join(installed("nginx"), installed("haproxy"), installed("curl"), exec.Command(python, "-c", "import requests").Run()))
 	for _, proxy := range []struct {
 		name  string
-		start func(*testing.T, *flock) (base string)
+		start func(t *testing.T, nodes []string) (base string)
 	}{
-		{"nginx", func(t *testing.T, f *flock) string { return startNginx(t, f, false) }},
-		{"nginx with a prefix", func(t *testing.T, f *flock) string { return startNginx(t, f, true) }},
+		{"nginx", func(t *testing.T, nodes []string) string { return startNginx(t, nodes, false) }},
+		{"nginx with a prefix", func(t *testing.T, nodes []string) string { return startNginx(t, nodes, true) }},
 		{"HAProxy", startHAProxy},
 	} {
 		t.Run(proxy.name, func(t *testing.T) {
 			f := newFlock(t, 3)
+			var nodes []string
 			for _, p := range f.nodes {
+				nodes = append(nodes, p.http)
 				p.env = append(p.env, "DUNLIN_DURABILITY=os", "DUNLIN_DEFAULT_TIMEOUT=30s")
 			}
 			f.start(f.nodes...)
 			f.ready(f.nodes...)
-			base := proxy.start(t, f)
+			base := proxy.start(t, nodes)
 			t.Run("curl", func(t *testing.T) { curlThrough(t, base) })
 			t.Run("Python", func(t *testing.T) { outputOf(t, python, "testdata/proxied.py", base) })
 			t.Run("Go", func(t *testing.T) { goClientThrough(t, base) })
@@ -65,12 +67,12 @@ func manualBlock(t *testing.T, text string) string {
 	return ""
 }
 
-// localized replaces the addresses of the manual by those of the flock, and by a free one for the proxy.
-func localized(t *testing.T, f *flock, config string) (local, address string) {
+// localized replaces the addresses of the manual by those of the nodes, and by a free one for the proxy.
+func localized(t *testing.T, nodes []string, config string) (local, address string) {
 	address = fmt.Sprintf("127.0.0.1:%d", freePorts(t, 1)[0])
 	pairs := []string{"listen 8000", "listen " + address, "bind :8000", "bind " + address}
-	for i, p := range f.nodes {
-		pairs = append(pairs, fmt.Sprintf("10.0.0.%d:8000", i+1), p.http)
+	for i, node := range nodes {
+		pairs = append(pairs, fmt.Sprintf("10.0.0.%d:8000", i+1), node)
 	}
 	local = strings.NewReplacer(pairs...).Replace(config)
 	if strings.Contains(local, "10.0.0.") || !strings.Contains(local, address) {
@@ -79,11 +81,12 @@ func localized(t *testing.T, f *flock, config string) (local, address string) {
 	return local, address
 }
 
-func startNginx(t *testing.T, f *flock, prefixed bool) (base string) {
-	config, address := localized(t, f, manualBlock(t, "upstream dunlin"))
+func startNginx(t *testing.T, nodes []string, prefixed bool, more ...string) (base string) {
+	config, address := localized(t, nodes, manualBlock(t, "upstream dunlin")+strings.Join(more, "\n"))
 	base = "http://" + address
 	if prefixed {
-		config = regexp.MustCompile(`.*location / .*\n`).ReplaceAllLiteralString(config, manualBlock(t, "X-Forwarded-Prefix"))
+		config = regexp.MustCompile(`map \$request_uri .*\n`).ReplaceAllLiteralString(config, manualBlock(t, "^/store"))
+		config = strings.Replace(config, "server {\n", "server {\n"+manualBlock(t, "X-Forwarded-Prefix"), 1)
 		base += "/store"
 	}
 	dir := t.TempDir()
@@ -98,10 +101,10 @@ func startNginx(t *testing.T, f *flock, prefixed bool) (base string) {
 	return base
 }
 
-func startHAProxy(t *testing.T, f *flock) (base string) {
-	config, address := localized(t, f, manualBlock(t, "option httpchk"))
+func startHAProxy(t *testing.T, nodes []string) (base string) {
+	config, address := localized(t, nodes, manualBlock(t, "option httpchk"))
 	// On a busy machine, a check may take longer than the manual allows.
-	config = "global\n    maxconn 500\n" + strings.Replace(config, "defaults\n", "defaults\n    timeout check 30s\n", 1)
+	config = "global\n    maxconn 500\n" + strings.Replace(config, "timeout check 2s", "timeout check 10s", 1)
 	startProxy(t, "http://"+address, exec.Command("haproxy", "-db", "-f", writeFile(t, "haproxy.cfg", config)))
 	return "http://" + address
 }
