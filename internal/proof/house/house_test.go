@@ -77,6 +77,7 @@ var floors = map[string]int{
 	"cmd/dunlin":                9,
 	"internal/proof/e2e":        10,
 	"internal/proof/house":      10,
+	"internal/proof/matrix":     10,
 	"internal/proof/bench":      10, // measures programs, is none of the product
 	"internal/proof/bench/grpc": 10, // the same, in a module of its own
 	"packaging/kubernetes":      10, // tests of the manifest, in a module of its own
