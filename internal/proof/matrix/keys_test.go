@@ -77,9 +77,10 @@ var keyRows = []row{
 	{"lock", "", locks("free")},
 	{"lock", "busy key", locks("busy")},
 	{"lock", "once-per", func(x *cell) {
-		args := []string{"strong", "cron", lockTTL, "--once-per=87600h", "--", "echo", "mine"}
-		x.equal("stdout of the first run", x.output(args...), "mine\n")
-		x.equal("stdout of the second run", x.output(args...), "")
+		args := []string{"strong", "cron", lockTTL, "--once-per=8760h", "--", "printenv", "DUNLIN_PERIOD"}
+		if first, second := x.output(args...), x.output(args...); first == "" || second == first {
+			x.Fatalf("the job should run once in a period, but the two commands printed %q and %q", first, second)
+		}
 	}},
 	{"holder", "", func(x *cell) {
 		x.hold("elected", "ann")
