@@ -15,7 +15,7 @@ import (
 const (
 	quietFor     = time.Second     // without a byte, until the attempt's node is probed
 	quietWaitFor = 3 * time.Second // the same for a read that waits for a change
-	silentFor    = 5 * time.Second // until a request that cannot be repeated leaves a silent node
+	silentFor    = 5 * time.Second // until an attempt that is not hasty leaves a silent node
 )
 
 // The reasons for which the client abandons an attempt.
@@ -46,6 +46,7 @@ type attempt struct {
 	node   *endpoint
 	r      *request
 	limits limits
+	hasty  bool // one failed probe is a reason to leave. A call has that right once: a second failure suggests a slow cluster
 
 	cancel  context.CancelCauseFunc
 	overdue *time.Timer
@@ -159,7 +160,7 @@ func (t *attempt) watchNode(ctx context.Context) {
 			if t.passed.Store(p.health == good); p.health != silent {
 				alive = time.Now()
 			}
-			hopeless := t.r.repeat && p.health <= weak || time.Since(alive) >= silentFor
+			hopeless := t.hasty && p.health <= weak || time.Since(alive) >= silentFor
 			if hopeless && t.nodes.anotherIsGood(ctx, t.node) && t.reads.Load() == seen {
 				t.abandon(errLeft)
 			}

@@ -95,11 +95,8 @@ func (c *Client) Batch(ctx context.Context, ops []Op, opt Batch) ([]Result, erro
 	if err != nil {
 		return results, err
 	}
-	if slices.ContainsFunc(results, failedAtNode) {
-		c.nodes.failed(a.from, doubted, 0)
-		if r.repeat && c.opt.Tries != 1 && c.nodes.hasSpare(a.from) {
-			c.resend(ctx, *r, ops, results)
-		}
+	if slices.ContainsFunc(results, failedAtNode) && c.moveOn(a.from, r) {
+		c.resend(ctx, *r, ops, results)
 	}
 	return results, nil
 }
@@ -132,14 +129,14 @@ func (c *Client) sendBatch(ctx context.Context, r *request, ops []Op) ([]Result,
 	results, err := decodeResults(a.body, len(ops))
 	for i := range min(len(results), len(ops)) {
 		if p := results[i].Problem; a.unsure && p != nil && ops[i].Op != "get" {
-			p.doubt()
+			p.doubt(true)
 		}
 	}
 	return results, a, err
 }
 
 func failedAtNode(r Result) bool {
-	return r.Problem != nil && r.Problem.passing() && r.Problem.nodeHealth() != good
+	return r.Degraded || r.Problem != nil && r.Problem.passing() && r.Problem.nodeHealth() != good
 }
 
 // resend repeats the operations that have failed at their node, and the later gets of the same keys. It updates their results.
@@ -148,12 +145,18 @@ func (c *Client) resend(ctx context.Context, r request, ops []Op, results []Resu
 	var places []int
 	failed := map[opKey]bool{}
 	for i, op := range ops {
+		if op.Op != "get" && results[i].Problem == nil {
+			continue
+		}
 		if key := (opKey{op.Bucket, op.Key}); failed[key] || failedAtNode(results[i]) {
 			failed[key], again, places = true, append(again, op), append(places, i)
 			r.unsure = r.unsure || op.Op != "get" && results[i].Problem.Outcome != OutcomeNone
 		}
 	}
-	if c.opt.OnRetry != nil {
+	if len(again) == 0 {
+		return
+	}
+	if c.opt.OnRetry != nil && results[places[0]].Problem != nil {
 		c.opt.OnRetry(results[places[0]].Problem)
 	}
 	r.body, _, _, _ = encodeOps(again) // they were encoded before
@@ -163,7 +166,7 @@ func (c *Client) resend(ctx context.Context, r request, ops []Op, results []Resu
 		case err == nil:
 			results[at] = second[i]
 		case ops[at].Op != "get" && (a != nil || errors.Is(err, ErrOutcomeUnknown)):
-			results[at].Problem.doubt()
+			results[at].Problem.doubt(true)
 		}
 	}
 	if err == nil && slices.ContainsFunc(second, failedAtNode) {

@@ -34,17 +34,40 @@ type call struct {
 	began    time.Time
 	deadline time.Time // for the first byte of an answer; zero: the caller has set the limit
 
-	tries    int
-	misses   int  // attempts that have missed a limit
-	unsure   bool // an attempt may have had an effect
-	previous *endpoint
-	failures map[*endpoint]error // the latest at each node
-	last     error
+	tries        int
+	misses       int  // attempts that have missed a limit
+	unsure       bool // an attempt may have had an effect
+	unsureBefore bool // the same, without the latest answer
+	addsLoad     bool // a retry would, after the latest failure
+	left         bool // an attempt has left its node after a probe
+	previous     *endpoint
+	failures     map[*endpoint]error // the latest at each node
+	last         error
 }
 
 // do sends r until a node answers it for good, the tries or the budget are used up, or ctx ends. A status in r.accept, or any 2xx, is
 // an answer. Any other is a *Problem.
+//
+// If the answer suggests that its node is cut off, do asks a spare node, too.
 func (c *Client) do(ctx context.Context, r *request) (*answer, error) {
+	a, err := c.retry(ctx, r)
+	if err != nil || !a.lonely(r) || !c.moveOn(a.from, r) {
+		return a, err
+	}
+	if again, err := c.retry(ctx, r); err == nil {
+		return again, nil
+	}
+	return a, nil
+}
+
+// moveOn avoids a node that has done only a part of r. It reports whether another node should get the request.
+func (c *Client) moveOn(e *endpoint, r *request) bool {
+	c.nodes.failed(e, doubted, 0)
+	return r.repeat && c.opt.Tries != 1 && c.nodes.hasSpare(e)
+}
+
+// retry makes the attempts of one call.
+func (c *Client) retry(ctx context.Context, r *request) (*answer, error) {
 	k := &call{c: c, r: r, began: time.Now(), unsure: r.unsure}
 	if _, bounded := ctx.Deadline(); !bounded && r.repeat && !c.patient() {
 		k.deadline = k.began.Add(defaultDeadline + r.duration("wait") + r.duration("timeout") + r.upload())
@@ -63,29 +86,14 @@ func (c *Client) do(ctx context.Context, r *request) (*answer, error) {
 		if !again {
 			return nil, k.failure(err)
 		}
-		if c.opt.OnRetry != nil {
+		_ = sleep(ctx, pauses.NextBackOff()) // nextNode notices the end of ctx
+		if !k.affordsRetry() {               // after the pause, more is known about the other nodes
+			return nil, k.failure(err)
+		}
+		if c.opt.OnRetry != nil && ctx.Err() == nil {
 			c.opt.OnRetry(err)
 		}
-		_ = sleep(ctx, pauses.NextBackOff()) // nextNode notices the end of ctx
 	}
-}
-
-// doShared is do for a change that the node passes on to all members. A node that was cut off a moment ago accepts the change alone,
-// and names the other members as missing. doShared then repeats the change at another node, if that is safe.
-func (c *Client) doShared(ctx context.Context, r *request) (*answer, error) {
-	a, err := c.do(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	severalMissing := strings.Contains(a.header.Get("Dunlin-Missing"), ",") // the fault of one other node does not explain that
-	if !severalMissing || !r.repeat || c.opt.Tries == 1 || !c.nodes.hasSpare(a.from) {
-		return a, nil
-	}
-	c.nodes.failed(a.from, doubted, 0)
-	if again, err := c.do(ctx, r); err == nil {
-		return again, nil
-	}
-	return a, nil
 }
 
 // patient reports whether the caller has asked for more tries than usual, and so keeps its own pace.
@@ -107,7 +115,7 @@ func (k *call) nextNode(ctx context.Context) (*endpoint, error) {
 
 // try makes one attempt. After a failure, it reports whether the call may make another.
 func (k *call) try(ctx context.Context, e *endpoint) (a *answer, again bool, err error) {
-	t := &attempt{nodes: k.c.nodes, node: e, r: k.r, limits: k.limits()}
+	t := &attempt{nodes: k.c.nodes, node: e, r: k.r, limits: k.limits(), hasty: k.r.repeat && !k.left}
 	a, err = t.run(ctx, func(ctx context.Context) (*answer, error) { return k.send(ctx, t) })
 	k.tries, k.previous = k.tries+1, e
 	k.unsure = k.unsure || t.copies.Load() > 1
@@ -118,7 +126,8 @@ func (k *call) try(ctx context.Context, e *endpoint) (a *answer, again bool, err
 		return a, false, nil
 	}
 	harmless := nothingDone(err) || t.neverConnected()
-	k.unsure = k.unsure || !harmless
+	_, answered := errors.AsType[*Problem](err)
+	k.unsure, k.unsureBefore = k.unsure || !harmless, k.unsure || !harmless && !answered
 	switch {
 	case ctx.Err() != nil:
 		if ctx.Err() == context.DeadlineExceeded && len(k.c.nodes.all) > 1 {
@@ -128,15 +137,16 @@ func (k *call) try(ctx context.Context, e *endpoint) (a *answer, again bool, err
 	case !mayPass(err), t.limits.lastChance && errors.Is(err, context.DeadlineExceeded):
 		return nil, false, err
 	}
-	addsLoad := k.blame(t, err)
-	again = (k.r.repeat || harmless) && k.tries != k.c.opt.Tries
-	if again && addsLoad && k.r.patience == 0 && !k.c.patient() && !k.c.nodes.hasSpare(e) {
-		again = k.c.retries.spend()
-	}
-	return nil, again, err
+	k.addsLoad = k.blame(t, err)
+	return nil, (k.r.repeat || harmless) && k.tries != k.c.opt.Tries, err
 }
 
-// blame records a failure that may pass. It reports whether the node is at work, so that a retry adds to the cluster's load.
+// affordsRetry takes a token of the budget, unless the retry is free.
+func (k *call) affordsRetry() bool {
+	return !k.addsLoad || k.r.patience > 0 || k.c.patient() || k.c.nodes.hasSpare(k.previous) || k.c.retries.spend()
+}
+
+// blame records a failure that may pass. It reports whether the node may be at work, so that a retry adds to the cluster's load.
 func (k *call) blame(t *attempt, err error) (addsLoad bool) {
 	if k.failures == nil {
 		k.failures = map[*endpoint]error{}
@@ -147,11 +157,15 @@ func (k *call) blame(t *attempt, err error) (addsLoad bool) {
 		return true
 	}
 	k.c.nodes.failed(t.node, silent, downFor)
-	if !errors.Is(err, errLate) {
+	switch {
+	case errors.Is(err, errLeft):
+		k.left = true
+	case errors.Is(err, errLate):
+		if k.misses++; t.passed.Load() {
+			k.c.nodes.stalled(t.node)
+		}
+	default:
 		return false
-	}
-	if k.misses++; t.passed.Load() {
-		k.c.nodes.stalled(t.node)
 	}
 	return true
 }
@@ -215,7 +229,7 @@ func (k *call) failure(err error) error {
 	case !answered:
 		return fmt.Errorf("%w; %w", err, ErrOutcomeUnknown)
 	case !k.r.strong || p.Status != http.StatusPreconditionFailed: // in a strong bucket, the 412 of a retry holds for all attempts
-		p.doubt()
+		p.doubt(k.unsureBefore)
 	}
 	return err
 }

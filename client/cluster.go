@@ -177,7 +177,7 @@ func (b *Bucket) SetProperties(ctx context.Context, p Properties) (everywhere bo
 	if err != nil {
 		return false, fmt.Errorf("client: properties of %s: %w", b.name, err)
 	}
-	a, err := b.c.doShared(ctx, &request{
+	a, err := b.c.do(ctx, &request{
 		method: http.MethodPut, path: "/buckets/" + url.PathEscape(b.name), body: body, repeat: true, work: 2 * nodeTimeout,
 		header: http.Header{"Content-Type": {"application/json"}},
 	})

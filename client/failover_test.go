@@ -96,7 +96,7 @@ func TestAnAvoidedNodeIsProbedRarelyAndComesBack(t *testing.T) {
 			return f.take()
 		}
 		hosts, probes := read(time.Minute)
-		if b, c := strings.Count(hosts, "b"), strings.Count(hosts, "c"); b+c != 600 || b < 290 || c < 290 || probes > 12 {
+		if b, c := strings.Count(hosts, "b"), strings.Count(hosts, "c"); b+c != 600 || b < 290 || c < 290 || probes > 12+2*int(time.Minute/freshFor) {
 			t.Errorf("b has got %d of %d reads, and c %d; %d probes", b, len(hosts), c, probes)
 		}
 		f.set(sound, "a")

@@ -80,7 +80,7 @@ func (p *pool) orderLocked(start int, now time.Time) []*endpoint {
 }
 
 // order returns the nodes, the best first, and how long a retry must wait for the first one. previous is the node of the call's last
-// attempt, or nil. order also begins the probes of avoided nodes that are due.
+// attempt, or nil. order also begins the probes that are due.
 func (p *pool) order(previous *endpoint) ([]*endpoint, time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -93,7 +93,9 @@ func (p *pool) order(previous *endpoint) ([]*endpoint, time.Duration) {
 		p.next = p.after(order[0])
 	}
 	for _, e := range order {
-		if len(order) > 1 && e.health != good && (order[0].health != good || !now.Before(e.probeAt)) {
+		avoided := e.health != good && (order[0].health != good || !now.Before(e.probeAt))
+		inUse := e == order[0] && e.probe != nil && now.Sub(e.probe.began) >= freshFor // a cut-off node goes on serving r=1
+		if len(order) > 1 && (avoided || inUse) {
 			p.probeLocked(e)
 		}
 	}
@@ -108,7 +110,7 @@ func (p *pool) choose(ctx context.Context, r *request, order []*endpoint) *endpo
 	if len(order) == 1 || !p.needsProbe(order[0], r) {
 		return order[0]
 	}
-	if e := p.firstGood(ctx, order); e != nil {
+	if e := p.first(ctx, order, p.isGood); e != nil {
 		return e
 	}
 	p.mu.Lock()
@@ -160,7 +162,7 @@ func (p *pool) stalled(e *endpoint) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	e.stalledUntil = time.Now().Add(stallAvoid)
-	e.health, e.probeAt = silent, e.stalledUntil
+	e.health, e.probeAt = doubted, e.stalledUntil
 }
 
 // hasSpare reports whether a node other than e has not failed lately. A failure of e then says nothing about the cluster.

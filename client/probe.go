@@ -87,8 +87,8 @@ func (p *pool) probeLocked(e *endpoint) *probe {
 	return pr
 }
 
-// firstGood probes the nodes in this order, each a little later than the one before. It returns the first good one, or nil.
-func (p *pool) firstGood(ctx context.Context, order []*endpoint) *endpoint {
+// first probes the nodes in this order, each a little later than the one before. It returns the first that fits after its probe, or nil.
+func (p *pool) first(ctx context.Context, order []*endpoint, fits func(*endpoint) bool) *endpoint {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	probed := make(chan *endpoint, len(order))
@@ -108,7 +108,7 @@ func (p *pool) firstGood(ctx context.Context, order []*endpoint) *endpoint {
 		}
 		select {
 		case e := <-probed:
-			if ended++; p.isGood(e) {
+			if ended++; fits(e) {
 				return e
 			}
 		case <-stagger:
@@ -125,12 +125,19 @@ func (p *pool) isGood(e *endpoint) bool {
 	return e.health == good
 }
 
+// passedProbe is isGood, but also true for a node that is avoided after a stall.
+func (p *pool) passedProbe(e *endpoint) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return e.health == good || e.probe != nil && e.probe.health == good
+}
+
 // anotherIsGood reports whether a node other than e passes a probe.
 func (p *pool) anotherIsGood(ctx context.Context, e *endpoint) bool {
 	p.mu.Lock()
 	order := p.orderLocked(p.after(e), time.Now())
 	p.mu.Unlock()
-	return p.firstGood(ctx, slices.DeleteFunc(order, func(x *endpoint) bool { return x == e })) != nil
+	return p.first(ctx, slices.DeleteFunc(order, func(x *endpoint) bool { return x == e }), p.passedProbe) != nil
 }
 
 // endProbes cancels the probes that are under way, and waits for them.

@@ -89,9 +89,10 @@ func (p *Problem) Error() string {
 }
 
 // doubt is for a write that some attempt may have stored. A node speaks of its
-// own attempt only, and a proxy that fails of none.
-func (p *Problem) doubt() {
-	if p.Outcome == OutcomeNone || p.Outcome == "" && p.Status >= 500 {
+// own attempt only, and a proxy that fails of none. earlier says that the doubt
+// comes from another attempt than the one that p has ended.
+func (p *Problem) doubt(earlier bool) {
+	if earlier || p.Outcome == "" && p.Status >= 500 {
 		p.Outcome = OutcomeIndeterminate
 	}
 }

@@ -65,6 +65,15 @@ type answer struct {
 	unsure   bool // an attempt before this answer may have had an effect
 }
 
+// lonely reports whether the node may have answered r without its peers: too few replicas have answered a read, or a change of a
+// bucket or user has missed more members than the fault of one other node explains.
+func (a *answer) lonely(r *request) bool {
+	if r.aboutKeys() {
+		return r.method == http.MethodGet && a.degraded()
+	}
+	return strings.Contains(a.header.Get("Dunlin-Missing"), ",")
+}
+
 // newRequest returns a request with the client's name and token.
 func (c *Client) newRequest(ctx context.Context, method, target string, header http.Header, body []byte) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, method, target, bytes.NewReader(body))

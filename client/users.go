@@ -98,7 +98,7 @@ func (c *Client) Revoke(ctx context.Context, user, id string) (h Holders, err er
 func userPath(name string) string { return "/access/users/" + url.PathEscape(name) }
 
 func (c *Client) changeUser(ctx context.Context, r *request, out any) error {
-	a, err := c.doShared(ctx, r)
+	a, err := c.do(ctx, r)
 	if err != nil {
 		return err
 	}

@@ -77,7 +77,7 @@ func (c *benchCmd) Run(ctx context.Context, s *streams) error {
 	if err := c.checkFiles(); err != nil {
 		return err
 	}
-	target, err := c.prepare(ctx)
+	target, err := c.prepare(ctx, s.err)
 	if err != nil {
 		return err
 	}
@@ -161,9 +161,35 @@ func (c *benchCmd) checkFiles() error {
 	return nil
 }
 
+// serving returns the URLs to load: those whose nodes answer a read, or all if none does. Without --url, it is the first of these.
+func (c *benchCmd) serving(ctx context.Context, notes io.Writer, urls []string) []string {
+	if len(urls) == 1 {
+		return urls
+	}
+	var out []string
+	for _, u := range urls {
+		node, err := c.client([]string{u}, client.Options{Tries: 1})
+		if err == nil {
+			_, err = node.Bucket(c.Bucket).Get(ctx, "bench-probe", client.Read{R: c.R})
+			node.Close()
+		}
+		if unavailable(err) {
+			fmt.Fprintf(notes, "%s is left out: %s\n", withoutCredentials(u), reason(err))
+			continue
+		}
+		if out = append(out, u); len(c.URL) == 0 {
+			break
+		}
+	}
+	if len(out) == 0 {
+		return urls
+	}
+	return out
+}
+
 // prepare finds the nodes, and sets or asks how the bucket treats writes of
 // existing keys.
-func (c *benchCmd) prepare(ctx context.Context) (*loadgen.HTTPTarget, error) {
+func (c *benchCmd) prepare(ctx context.Context, notes io.Writer) (*loadgen.HTTPTarget, error) {
 	cluster, err := c.connect(ctx, client.Options{Tries: 3})
 	if err != nil {
 		return nil, err
@@ -174,7 +200,7 @@ func (c *benchCmd) prepare(ctx context.Context) (*loadgen.HTTPTarget, error) {
 	if t.TLS, err = c.trust(); err != nil {
 		return nil, err
 	}
-	for _, e := range cluster.Endpoints() {
+	for _, e := range c.serving(ctx, notes, cluster.Endpoints()) {
 		u, err := url.Parse(e)
 		if err != nil {
 			return nil, fmt.Errorf("--url: %w", err)

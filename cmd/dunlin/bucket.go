@@ -80,6 +80,9 @@ func printProperties(ctx context.Context, s *streams, b *client.Bucket) error {
 	return json.NewEncoder(s.out).Encode(p)
 }
 
+// spreadWait is how long bucket set follows its change. That is enough for the members to notice a dead one.
+const spreadWait = 20 * time.Second
+
 // Run changes the properties and prints the result.
 func (c *bucketSet) Run(ctx context.Context, s *streams) error {
 	change := client.Properties{}
@@ -100,7 +103,14 @@ func (c *bucketSet) Run(ctx context.Context, s *streams) error {
 			return err
 		}
 		if !everywhere {
-			fmt.Fprintln(s.err, "the change has not reached all nodes yet; dunlin status shows the progress of a new n or consistency")
+			brief, cancel := context.WithTimeout(ctx, spreadWait)
+			defer cancel()
+			switch err := backup.SetProperties(brief, cluster, cluster.Bucket(c.Bucket), change); {
+			case brief.Err() != nil: // a new n may copy data for hours
+				fmt.Fprintln(s.err, "the change has not reached all nodes yet; dunlin status shows the progress of a new n or consistency")
+			case err != nil:
+				return fmt.Errorf("the change is accepted, but not through: %w; see dunlin status --watch", err)
+			}
 		}
 		return printProperties(ctx, s, cluster.Bucket(c.Bucket))
 	})

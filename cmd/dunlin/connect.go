@@ -13,7 +13,10 @@ import (
 	"github.com/dunlindb/dunlin/client"
 )
 
-const probeTimeout = 2 * time.Second
+const (
+	probeTimeout = 2 * time.Second
+	usualTries   = 5 // the default of package client
+)
 
 // nodes are the flags of a command that talks to a cluster.
 type nodes struct {
@@ -33,6 +36,9 @@ func (n nodes) connect(ctx context.Context, opt client.Options) (_ *client.Clien
 		if urls, err = n.localURLs(ctx); err != nil {
 			return nil, err
 		}
+	}
+	if len(urls) > 1 && opt.Tries < usualTries { // few tries are meant to spare a wait for a single node that is down
+		opt.Tries = usualTries
 	}
 	opt.UserAgent, opt.Sticky = "dunlin-cli", true
 	return n.client(urls, opt)

@@ -35,7 +35,7 @@ type kvCmd struct {
 const exitSiblings = 3
 
 // slack is what a command waits beyond the time limit it gives to the node.
-const slack = 5 * time.Second
+const slack = 8 * time.Second
 
 // target is a key on the command line and what all operations on it share.
 type target struct {

@@ -95,7 +95,7 @@ type userLs struct {
 }
 
 // userLimit bounds a command about users.
-const userLimit = 30 * time.Second
+const userLimit = time.Minute
 
 // with calls do with a client, and turns a failure into words.
 func (n nodes) with(ctx context.Context, do func(context.Context, *client.Client) error) error {

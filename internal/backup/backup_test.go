@@ -297,7 +297,7 @@ func TestAStrongBucketIsRestoredAsOne(t *testing.T) {
 	fsync := func(c *config.Config) { c.Durability = config.DurabilityFsync }
 	from, to := testnode.Start(t, fsync), testnode.Start(t, fsync)
 	locks := from.Bucket("locks")
-	if err := setProperties(t.Context(), from, locks, client.Properties{"consistency": "strong", "ttl": "1h"}); err != nil {
+	if err := SetProperties(t.Context(), from, locks, client.Properties{"consistency": "strong", "ttl": "1h"}); err != nil {
 		t.Fatal(err)
 	}
 	put(t, locks, "small", "v", client.Write{})

@@ -113,7 +113,7 @@ func (r *restorer) restoreProperties(ctx context.Context, name string, want clie
 				change[property] = value
 			}
 		}
-		err := setProperties(ctx, r.client, b, change)
+		err := SetProperties(ctx, r.client, b, change)
 		if code := status(err); replicas && code >= 400 && code < 500 {
 			r.Note(fmt.Sprintf("bucket %s is left without %s: %v", name, Describe(change), err))
 		} else if err != nil {
@@ -123,8 +123,8 @@ func (r *restorer) restoreProperties(ctx context.Context, name string, want clie
 	return nil
 }
 
-// setProperties waits until all live nodes use the properties. A node that did not would store values of another kind.
-func setProperties(ctx context.Context, c *client.Client, b *client.Bucket, p client.Properties) error {
+// SetProperties sets properties, and waits until all live nodes use them. A node that did not would store values of another kind.
+func SetProperties(ctx context.Context, c *client.Client, b *client.Bucket, p client.Properties) error {
 	if len(p) == 0 {
 		return nil
 	}

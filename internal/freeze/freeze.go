@@ -85,7 +85,7 @@ func (d *Detector) Settle() (recent bool) {
 	now := d.observe()
 	awake := now - time.Duration(d.woke.Load())
 	if awake < Hold {
-		time.Sleep(Hold - awake)
+		time.Sleep(min(Hold-awake, Hold)) // awake is negative if the freeze came after observe
 	}
 	return awake < Recent
 }

@@ -6,6 +6,7 @@ package stuck
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,8 @@ import (
 
 // grace is how long work may wait for a member that counts as dead. Gossip corrects a false verdict sooner.
 const grace = 5 * time.Second
+
+var remark = regexp.MustCompile(` \([^)]*\)`)
 
 // Cluster lists the members, dead ones too.
 type Cluster interface {
@@ -30,9 +33,9 @@ type Detector struct {
 // Change returns an error that names the dead members for which a change of the layout has been waiting.
 func (d *Detector) Change(ctx context.Context, c Cluster, t client.Transfers) error {
 	var names []string
-	if len(t.WaitingFor) > 0 { // the first line is the present step: "to read by the new epoch: n1, n2"
+	if len(t.WaitingFor) > 0 { // the first line is the present step: "to read by the new epoch: n1 (a remark), n2"
 		_, list, _ := strings.Cut(t.WaitingFor[0], ": ")
-		names = strings.Split(list, ", ")
+		names = strings.Split(remark.ReplaceAllString(list, ""), ", ")
 	}
 	return d.check(ctx, c, names)
 }

@@ -31,7 +31,7 @@ func follow(t *testing.T, check func(second int) error) (got string) {
 func TestAChangeIsStuckOnlyBehindADeadMember(t *testing.T) {
 	cluster := members{{Name: "n1"}, {Name: "n2", Alive: true}, {Name: "n3"}, {Name: "n4"}, {Name: "n4", Alive: true}}
 	for awaited, want := range map[string]string{
-		"n1, n2": "5: it waits for n1, which is down",
+		"n1 (does not answer: start it, or see dunlin remove), n2": "5: it waits for n1, which is down",
 		"n1, n3": "5: it waits for n1, n3, which are down",
 		"n2":     "",
 		"n4":     "", // it replaces a dead node
