@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -52,17 +53,22 @@ func (c *bucketLs) Run(ctx context.Context, s *streams) error {
 		if err != nil {
 			return err
 		}
-		if len(missing) > 0 {
-			fmt.Fprintf(s.err, "buckets may be missing, because %s did not answer\n", strings.Join(missing, ", "))
-		}
 		tw := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)
 		fmt.Fprintln(tw, "BUCKET\tPROPERTIES")
 		for _, name := range slices.Sorted(maps.Keys(buckets)) {
 			maps.DeleteFunc(buckets[name], func(property string, value any) bool { return property == "bucket" || value == nil })
 			fmt.Fprintf(tw, "%s\t%s\n", name, backup.Describe(buckets[name]))
 		}
-		return tw.Flush()
+		return cmp.Or(tw.Flush(), incompleteList(missing))
 	})
+}
+
+// incompleteList returns the error for a list of buckets that these members have not contributed to, or nil if there are none.
+func incompleteList(missing []string) error {
+	if len(missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("buckets may be missing, because %s did not answer; see dunlin status", strings.Join(missing, ", "))
 }
 
 // Run prints the properties.

@@ -79,7 +79,7 @@ func (f *fakeCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case path == "/batch":
 		f.batch(w, r)
 	case path == "/buckets":
-		fmt.Fprint(w, `{"buckets":["demo"]}`)
+		fmt.Fprint(w, `{"buckets":[{"bucket":"demo"}]}`)
 	case strings.HasPrefix(path, "/buckets/"):
 		f.bucket(w, r, path)
 	case strings.HasPrefix(path, "/kv/") && !isKey:

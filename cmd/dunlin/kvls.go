@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
@@ -62,18 +64,18 @@ func (c *kvLs) Run(ctx context.Context, s *streams) (err error) {
 }
 
 func (c *kvLs) buckets(ctx context.Context, cluster *client.Client, out *bufio.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout+slack)
 	defer cancel()
-	names, err := cluster.Buckets(ctx)
+	buckets, missing, err := cluster.BucketProperties(ctx)
 	if err != nil {
 		return plain(err)
 	}
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(buckets)) {
 		if err := c.print(out, client.Entry{Key: name}); err != nil {
 			return err
 		}
 	}
-	return nil
+	return incompleteList(missing)
 }
 
 func (c *kvLs) print(out *bufio.Writer, e client.Entry) error {

@@ -265,6 +265,23 @@ func TestAValueThatTooFewReplicasShowIsNotSaved(t *testing.T) {
 	wantError(t, s.list(t.Context(), trailer{}, true, func(page) error { return nil }), "too few replicas")
 }
 
+func TestMissingMembersStopOnlyABackupThatMayLackABucket(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"buckets":[{"bucket":"b"}],"missing":["n1"]}`)
+	}))
+	defer node.Close()
+	s := &saver{client: must(client.New([]string{node.URL}, client.Options{}))}
+	defer s.client.Close()
+	for _, s.Buckets = range [][]string{nil, {"b", "unlisted"}} {
+		_, err := s.catalogue(t.Context())
+		wantError(t, err, "n1 did not answer")
+	}
+	s.Buckets = []string{"b"}
+	if cat := must(s.catalogue(t.Context())); len(cat.Buckets) != 1 {
+		t.Errorf("buckets %v", cat.Buckets)
+	}
+}
+
 func TestABackupOfOneRegionSaysSo(t *testing.T) {
 	lists := make(chan string, 100)
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -19,11 +19,14 @@ import (
 func (s *saver) catalogue(ctx context.Context) (Catalogue, error) {
 	cat := Catalogue{Format: format, Cluster: s.Cluster, Region: s.region, Begun: time.Now().UTC(), Prefix: []byte(s.Prefix), Chosen: s.Buckets, Buckets: []Bucket{}}
 	listed, missing, err := s.client.BucketProperties(ctx)
+	// If all chosen buckets are listed, the others do not matter. The listing of a bucket's keys checks its own quorum.
+	allFound := len(s.Buckets) > 0 && !slices.ContainsFunc(s.Buckets, func(name string) bool { return listed[name] == nil })
 	switch {
 	case err != nil:
 		return cat, fmt.Errorf("listing the buckets: %w", err)
-	case len(missing) > 0:
-		return cat, fmt.Errorf("%s did not answer, so buckets or keys may be missing; start them, or remove them if they are lost", strings.Join(missing, ", "))
+	case len(missing) > 0 && !allFound:
+		return cat, fmt.Errorf("%s did not answer, so buckets or keys may be missing; start them, or remove them if they are lost; "+
+			"--bucket still saves a bucket that has a quorum", strings.Join(missing, ", "))
 	}
 	for _, name := range s.Buckets {
 		if listed[name] == nil {

@@ -91,7 +91,11 @@ func (h *HTTPConn) Do(request []byte) (HTTPAnswer, error) {
 	if _, err := h.conn.Write(request); err != nil {
 		return HTTPAnswer{}, err
 	}
-	return h.read()
+	a, err := h.read()
+	if _, named := errors.AsType[*net.OpError](err); err != nil && !named {
+		err = fmt.Errorf("%s: %w", h.conn.RemoteAddr(), err)
+	}
+	return a, err
 }
 
 func (h *HTTPConn) read() (a HTTPAnswer, err error) {
