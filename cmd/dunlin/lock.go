@@ -21,6 +21,12 @@ const (
 	exitNoSuchCommand = 127
 )
 
+// lastLookLimit bounds the read that checks, at the end of a wait, whether -E applies.
+const lastLookLimit = 5 * time.Second
+
+// errOver is matched by the cause of a wait that has used up its time: --wait, or the period.
+var errOver = errors.New("is over")
+
 type lockCmd struct {
 	nodes   `embed:""`
 	Bucket  string         `arg:"" help:"A strong bucket."`
@@ -33,7 +39,7 @@ type lockCmd struct {
 	OncePer      *time.Duration `placeholder:"PERIOD" help:"Run the command only if no machine has started it in this period, such as 1h or 24h. Periods are aligned to UTC."`
 	UntilSuccess bool           `help:"With --once-per: only a run that exits with 0 counts, so another machine repeats a failed one."`
 
-	LeaveChildren    bool   `help:"Release the lock when the command exits, even if processes that it started still run."`
+	WaitChildren     bool   `help:"After the command has exited, hold the lock until all processes that it started have ended."`
 	ConflictExitCode *uint8 `short:"E" placeholder:"CODE" help:"Exit code if the command did not run because of another holder. Default: 75, or 0 if the period has had its run."`
 	LostExitCode     uint8  `default:"75" placeholder:"CODE" help:"Exit code if the lock was lost after the command had started."`
 }
@@ -56,9 +62,9 @@ func (c *lockCmd) Run(ctx context.Context, s *streams) error {
 	}
 	cmd := &supervise.Command{
 		Path: path, Args: c.Command, Env: os.Environ(), Stdin: s.in, Stdout: s.out, Stderr: s.err,
-		Grace: c.TTL / 20, LeaveChildren: c.LeaveChildren,
+		Grace: c.TTL / 20, WaitChildren: c.WaitChildren,
 		OnLinger: func(pids []int) {
-			fmt.Fprintf(s.err, "dunlin: the command has ended, but its processes %v still run; the lock is held until they end (see --leave-children)\n", pids)
+			fmt.Fprintf(s.err, "dunlin: the command has ended, but its processes %v still run; the lock is held until they end\n", pids)
 		},
 	}
 	began := time.Now()
@@ -126,11 +132,11 @@ func (c *lockCmd) take(ctx context.Context, b *client.Bucket, waiting func(held 
 		waiting(held)
 		if c.Wait != nil {
 			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeoutCause(ctx, *c.Wait, fmt.Errorf("--wait %s is over", *c.Wait))
+			ctx, cancel = context.WithTimeoutCause(ctx, *c.Wait, fmt.Errorf("--wait %s %w", *c.Wait, errOver))
 			defer cancel()
 		}
 		if lock, err = b.Lock(ctx, c.Key, client.LockOptions{TTL: c.TTL, Holder: c.Holder}); err != nil && ctx.Err() != nil {
-			err = fmt.Errorf("%w: %w", client.ErrLocked, context.Cause(ctx))
+			return nil, c.gaveUp(ctx, b)
 		}
 	}
 	switch {
@@ -140,6 +146,26 @@ func (c *lockCmd) take(ctx context.Context, b *client.Bucket, waiting func(held 
 		return nil, c.named(err)
 	}
 	return lock, nil
+}
+
+// gaveUp is the error of a wait that has ended with ctx. -E applies only if the time is over and the lock is still held. That takes
+// another read, because a waiting request cannot distinguish a held lock from a cluster that hangs.
+func (c *lockCmd) gaveUp(ctx context.Context, b *client.Bucket) error {
+	cause := context.Cause(ctx)
+	if !errors.Is(cause, errOver) {
+		return &exitCode{exitNoLock, c.named(fmt.Errorf("stopped waiting for the lock: %w", cause))}
+	}
+	if c.ConflictExitCode != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastLookLimit)
+		defer cancel()
+		switch _, err := b.Holder(ctx, c.Key); {
+		case errors.Is(err, client.ErrNotFound):
+			return &exitCode{exitNoLock, c.named(fmt.Errorf("%w, and the lock became free too late", cause))}
+		case err != nil:
+			return &exitCode{exitNoLock, c.named(fmt.Errorf("%w, and the lock could not be read: %v", cause, err))}
+		}
+	}
+	return c.conflict(exitNoLock, c.named(fmt.Errorf("%w: %w", client.ErrLocked, cause)))
 }
 
 // runUnder runs the command while the lock lasts.

@@ -3,9 +3,14 @@ package main
 import (
 	"errors"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -74,6 +79,8 @@ func TestLockCommand(t *testing.T) {
 	for name, test := range map[string]func(lockTest){
 		"exit codes":    lockTest.exitCodes,
 		"signals":       lockTest.signals,
+		"children":      lockTest.children,
+		"end of a wait": lockTest.endOfAWait,
 		"loss":          lockTest.loss,
 		"pause":         lockTest.pause,
 		"election":      lockTest.election,
@@ -127,6 +134,59 @@ func (t lockTest) signals() {
 	t.signal(p, syscall.SIGTERM)
 	t.ends(p, 3, "first")
 	t.isFree("signals")
+}
+
+func (t lockTest) children() {
+	file := filepath.Join(t.TempDir(), "pid")
+	daemon := "sleep 1000 >/dev/null 2>&1 & echo $! >" + file
+	endDaemon := func() {
+		text, _ := os.ReadFile(file)
+		pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+		if err != nil || syscall.Kill(pid, syscall.SIGKILL) != nil {
+			t.Fatalf("the daemon %q does not run", text)
+		}
+	}
+	t.ends(t.start("", "children", daemon), 0, "")
+	t.isFree("children")
+	endDaemon()
+
+	p := t.start("--wait-children", "children", daemon)
+	p.says(t.T, "still run")
+	t.ends(t.start("--wait=0", "children", "true"), exitNoLock, "held by")
+	endDaemon()
+	t.ends(p, 0, "still run")
+	t.isFree("children")
+}
+
+// -E applies only if the time is over and the lock is still held.
+func (t lockTest) endOfAWait() {
+	t.hold("", "wait")
+	t.ends(t.start("-E 9 --wait=20ms", "wait", "true"), 9, "--wait 20ms is over")
+	t.ends(t.start("-E 9 --once-per=1s", "wait", "true"), 9, "is over")
+	for _, flags := range []string{"", "-E 0"} {
+		p := t.start(flags, "wait", "true")
+		p.says(t.T, "waiting")
+		t.signal(p, syscall.SIGTERM)
+		t.ends(p, exitNoLock, "stopped waiting")
+	}
+
+	node, err := url.Parse(t.url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	proxy := httputil.NewSingleHostReverseProxy(node)
+	var down atomic.Bool // from the first read of the lock on
+	failing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if down.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		down.Store(r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/locks/wait"))
+		proxy.ServeHTTP(w, r)
+	}))
+	defer failing.Close()
+	t.url = failing.URL
+	t.ends(t.start("-E 0 --wait=20ms", "wait", "true"), exitNoLock, "could not be read")
 }
 
 func (t lockTest) loss() {

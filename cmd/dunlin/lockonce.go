@@ -102,7 +102,7 @@ func (c *lockCmd) takeInPeriod(ctx context.Context, s *streams, b *client.Bucket
 			fmt.Fprintf(s.err, "dunlin: %v; waiting\n", c.named(held))
 		}
 		watcher.Go(func() {
-			over := time.AfterFunc(time.Until(p.start.Add(p.length)), func() { stop(fmt.Errorf("the period %s is over", p)) })
+			over := time.AfterFunc(time.Until(p.start.Add(p.length)), func() { stop(fmt.Errorf("the period %s %w", p, errOver)) })
 			defer over.Stop()
 			for mark := range b.Watch(ctx, p.mark, client.Read{Strong: true}) {
 				if mark != nil {

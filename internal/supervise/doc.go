@@ -6,7 +6,7 @@
 // Invariants:
 //   - The guard kills the command and all its descendants when the lease's deadline and the grace have passed, or when the caller
 //     has died. It needs no help from the caller for that.
-//   - Run returns only when all these processes have ended, unless Command.LeaveChildren allows otherwise.
+//   - Run returns only when all these processes have ended, unless the command has exited by itself and Command.WaitChildren is false.
 //   - The command gets each signal once, unchanged.
 //
 // Run owns one goroutine, which reads the guard's reports. A program that imports this package becomes the guard during its

@@ -47,6 +47,7 @@ type guard struct {
 	mustEnd     bool // a signal has asked the job to end, so nothing may outlive the command
 	groupTermed bool // the command's own group has got SIGTERM
 	paused      bool // the guard has stopped the caller
+	mayLeave    bool // the caller has answered report.Leaving
 
 	killAt   instant // when the job gets SIGKILL; 0: it may run
 	noticeAt instant // when the guard reports lingering processes; 0: not due
@@ -137,6 +138,7 @@ func (g *guard) obey(o order) {
 	if o.Deadline != 0 && !g.result.Expired {
 		g.Deadline = o.Deadline
 	}
+	g.mayLeave = g.mayLeave || o.Leave
 	if o.Signal == 0 {
 		return
 	}
@@ -152,6 +154,10 @@ func (g *guard) obey(o order) {
 		g.mustEnd = g.mustEnd || g.interrupts > 1
 	case syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT:
 		g.mustEnd = true
+	case syscall.SIGTSTP:
+		if g.ended && !g.leavesChildren() { // no command is left whose stop reap could see
+			g.stopCaller()
+		}
 	}
 }
 
@@ -165,7 +171,7 @@ func (g *guard) forward(sig syscall.Signal) {
 	}
 }
 
-// reap collects the children that have ended. If Ctrl-Z stops the command, it stops the caller, for which the shell waits.
+// reap collects the children that have ended. If the command stops in a terminal, reap stops the caller, for which the shell waits.
 func (g *guard) reap() {
 	for {
 		var status syscall.WaitStatus
@@ -180,11 +186,29 @@ func (g *guard) reap() {
 			g.ended, g.result.Status, g.noticeAt = true, status, now()+instant(lingerNotice)
 			g.mustEnd = g.mustEnd || status.Signaled() && status.Signal() != syscall.SIGINT
 			g.resumeCaller()
-		case status.StopSignal() == syscall.SIGTSTP && !g.OwnGroup:
-			g.paused = syscall.Kill(g.caller, syscall.SIGSTOP) == nil
-		case status.Continued() || status.StopSignal() == syscall.SIGCONT: // the latter on macOS
+			if g.leavesChildren() {
+				_ = g.reports.Encode(report{Leaving: true}) // the caller may have died
+			}
+		case stopSignal(status) == syscall.SIGTSTP || stopSignal(status) == syscall.SIGSTOP: // top answers Ctrl-Z with the latter
+			g.stopCaller()
+		case status.Continued() || stopSignal(status) == syscall.SIGCONT: // the latter on macOS
 			g.resumeCaller()
 		}
+	}
+}
+
+// stopSignal is status.StopSignal, except that it also knows SIGSTOP on macOS.
+func stopSignal(status syscall.WaitStatus) syscall.Signal {
+	if status&0xff != 0x7f {
+		return -1
+	}
+	return syscall.Signal(status >> 8 & 0xff)
+}
+
+// stopCaller gives the terminal back to the shell. Without a terminal it does nothing.
+func (g *guard) stopCaller() {
+	if !g.OwnGroup {
+		g.paused = syscall.Kill(g.caller, syscall.SIGSTOP) == nil
 	}
 }
 
@@ -199,10 +223,15 @@ func (g *guard) finished() bool {
 	switch {
 	case !g.ended:
 		return false
-	case g.LeaveChildren && g.result.Status.Exited() && !g.mustEnd && g.killAt == 0:
+	case g.mayLeave && g.leavesChildren():
 		return true
 	}
 	return g.childless && (adoptsOrphans || len(g.processes()) == 0)
+}
+
+// leavesChildren reports whether the children of the command, which has ended, may run on without the lease.
+func (g *guard) leavesChildren() bool {
+	return !g.WaitChildren && g.result.Status.Exited() && !g.mustEnd && g.killAt == 0 && g.Deadline.until() > 0
 }
 
 // enforce sends SIGTERM when the job must end, and SIGKILL after the grace.
@@ -220,7 +249,9 @@ func (g *guard) enforce() {
 		signalAll(g.processes(), syscall.SIGKILL)
 	case g.killAt == 0 && g.noticeAt != 0 && g.noticeAt.until() <= 0:
 		g.noticeAt = 0
-		_ = g.reports.Encode(report{Lingering: g.processes()}) // the caller may have died
+		if !g.leavesChildren() {
+			_ = g.reports.Encode(report{Lingering: g.processes()}) // the caller may have died
+		}
 	}
 }
 

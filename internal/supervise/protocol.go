@@ -11,13 +11,13 @@ import (
 
 // plan is the first message to the guard.
 type plan struct {
-	Path          string
-	Args          []string
-	Ignored       []syscall.Signal // the command starts with these signals ignored
-	OwnGroup      bool             // the command gets a process group of its own
-	LeaveChildren bool
-	Grace         time.Duration
-	Deadline      instant
+	Path         string
+	Args         []string
+	Ignored      []syscall.Signal // the command starts with these signals ignored
+	OwnGroup     bool             // the command gets a process group of its own
+	WaitChildren bool
+	Grace        time.Duration
+	Deadline     instant
 }
 
 // order is a later message to the guard.
@@ -25,11 +25,13 @@ type order struct {
 	Deadline  instant        // the new deadline; 0: unchanged
 	Signal    syscall.Signal // the caller has got this signal; 0: none
 	Delivered bool           // the command has got Signal, too
+	Leave     bool           // answers report.Leaving: the caller has passed on all signals up to then
 }
 
 // report is a message from the guard.
 type report struct {
 	Lingering []int // the command has ended, and these processes still run
+	Leaving   bool  // the command has exited, and the guard is about to let its children run on
 
 	Done       bool // this is the last report, and has the fields below
 	Status     syscall.WaitStatus

@@ -37,9 +37,9 @@ type Command struct {
 
 	// Grace is the time from SIGTERM to SIGKILL, and between two looks at the lease's deadline. It must be positive.
 	Grace time.Duration
-	// LeaveChildren lets processes run on that outlive a command which has exited by itself. Otherwise Run waits for them.
-	LeaveChildren bool
-	// OnLinger, if not nil, is called once if Run has waited a second for such processes.
+	// WaitChildren makes Run wait for processes that outlive a command which has exited by itself. Otherwise they run on.
+	WaitChildren bool
+	// OnLinger, if not nil, is called once if Run has waited a second for processes that have outlived the command.
 	OnLinger func(pids []int)
 }
 
@@ -83,7 +83,7 @@ func (c *Command) Run(ctx context.Context, lease Lease) (Result, error) {
 	defer s.socket.Close()
 	s.send(plan{
 		Path: c.Path, Args: c.Args, Ignored: ignoredAtStart, OwnGroup: !terminal,
-		LeaveChildren: c.LeaveChildren, Grace: c.Grace, Deadline: instantOf(lease.Deadline()),
+		WaitChildren: c.WaitChildren, Grace: c.Grace, Deadline: instantOf(lease.Deadline()),
 	})
 	last := s.follow(ctx)
 	if !last.Done {
@@ -175,6 +175,9 @@ func (s *supervisor) follow(ctx context.Context) report {
 			if last = r; len(r.Lingering) > 0 && s.OnLinger != nil {
 				s.OnLinger(r.Lingering)
 			}
+			if r.Leaving {
+				s.allowLeaving()
+			}
 		case sig := <-s.signals:
 			s.pass(sig.(syscall.Signal))
 		case <-cancelled:
@@ -193,13 +196,24 @@ func (s *supervisor) follow(ctx context.Context) report {
 }
 
 func (s *supervisor) pass(sig syscall.Signal) {
-	delivered := s.witness.saw(sig)
+	delivered := s.witness.ask() == sig
 	s.ctrlC = s.ctrlC || delivered && sig == syscall.SIGINT
 	s.send(order{Signal: sig, Delivered: delivered})
 }
 
+// allowLeaving first passes on a signal that the command's exit has overtaken. The guard then ends the children if that signal asks for it.
+func (s *supervisor) allowLeaving() {
+	if sig := s.witness.ask(); sig != 0 && sig != syscall.SIGINT { // a SIGINT must not count twice
+		s.send(order{Signal: sig, Delivered: true})
+	}
+	for len(s.signals) > 0 {
+		s.pass((<-s.signals).(syscall.Signal))
+	}
+	s.send(order{Leave: true})
+}
+
 // jobInterrupted also asks the witness, because the command's end may have overtaken the signal.
-func (s *supervisor) jobInterrupted() bool { return s.ctrlC || s.witness.saw(syscall.SIGINT) }
+func (s *supervisor) jobInterrupted() bool { return s.ctrlC || s.witness.ask() == syscall.SIGINT }
 
 // receive returns a channel with the messages of a stream. It is closed when the other process has ended.
 func receive[T any](stream *gob.Decoder) <-chan T {

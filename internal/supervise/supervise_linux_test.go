@@ -61,7 +61,7 @@ func supervised(args []string) int {
 	path, _ := exec.LookPath(args[0])
 	c := Command{
 		Path: path, Args: args, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Grace: grace,
-		LeaveChildren: os.Getenv("LEAVE") != "", OnLinger: func(pids []int) { fmt.Println("lingering", len(pids)) },
+		WaitChildren: os.Getenv("WAIT") != "", OnLinger: func(pids []int) { fmt.Println("lingering", len(pids)) },
 	}
 	result, err := c.Run(context.Background(), fileLease{ctx, term})
 	fmt.Fprintf(os.Stderr, "result %v %v\n", result, err)
@@ -209,12 +209,14 @@ func TestNoProcessOutlastsTheLease(t *testing.T) {
 		event  func(j *job, guard, command int)
 		result string // empty: the caller cannot report
 	}{
-		"the lease is lost":     {"", func(j *job, _, _ int) { j.write("lost", "") }, "{137 true false} <nil>"},
-		"the caller is killed":  {"", func(j *job, _, _ int) { j.kill(j.Process.Pid, syscall.SIGKILL) }, ""},
-		"its group is killed":   {"", func(j *job, _, _ int) { j.kill(-j.Process.Pid, syscall.SIGKILL) }, ""},
-		"its group is stopped":  {"LEASE=3s", func(j *job, _, _ int) { j.kill(-j.Process.Pid, syscall.SIGSTOP) }, ""},
-		"the guard is killed":   {"", func(j *job, guard, _ int) { j.kill(guard, syscall.SIGKILL) }, "guard has died"},
-		"the command is killed": {"LEAVE=1", func(j *job, _, command int) { j.kill(command, syscall.SIGKILL) }, "{137 false false} <nil>"},
+		"the lease is lost":                        {"", func(j *job, _, _ int) { j.write("lost", "") }, "{137 true false} <nil>"},
+		"the caller is killed":                     {"", func(j *job, _, _ int) { j.kill(j.Process.Pid, syscall.SIGKILL) }, ""},
+		"its group is killed":                      {"", func(j *job, _, _ int) { j.kill(-j.Process.Pid, syscall.SIGKILL) }, ""},
+		"its group is stopped":                     {"LEASE=3s", func(j *job, _, _ int) { j.kill(-j.Process.Pid, syscall.SIGSTOP) }, ""},
+		"the guard is killed":                      {"", func(j *job, guard, _ int) { j.kill(guard, syscall.SIGKILL) }, "guard has died"},
+		"the command is killed":                    {"", func(j *job, _, command int) { j.kill(command, syscall.SIGKILL) }, "{137 false false} <nil>"},
+		"the command is killed, with WaitChildren": {"WAIT=1", func(j *job, _, command int) { j.kill(command, syscall.SIGKILL) }, "{137 false false} <nil>"},
+		"the lease is lost, with WaitChildren":     {"WAIT=1", func(j *job, _, _ int) { j.write("lost", "") }, "{137 true false} <nil>"},
 		"the guard is stopped": {"", func(j *job, guard, _ int) {
 			j.kill(guard, syscall.SIGSTOP)
 			j.write("lost", "")
@@ -272,30 +274,47 @@ func TestTheCommandInheritsDescriptorsAndIgnoredSignals(t *testing.T) {
 
 func TestChildrenThatOutliveTheCommand(t *testing.T) {
 	const script = `setsid sleep 100 & echo "pid $!."`
-	t.Run("are waited for", func(t *testing.T) {
+	t.Run("may be waited for", func(t *testing.T) {
 		t.Parallel()
-		j := start(t, "exec supervised sh job", "job", script)
+		j := start(t, "WAIT=1 exec supervised sh job", "job", script)
 		j.kill(j.expect(`pid (\d+)\.\s+lingering 1`)[0], syscall.SIGKILL)
 		j.expect(`result {0 false false} <nil>`)
 	})
 	t.Run("end after SIGTERM", func(t *testing.T) {
 		t.Parallel()
-		j := start(t, "exec supervised sh job", "job", script)
+		j := start(t, "WAIT=1 exec supervised sh job", "job", script)
 		child := j.expect(`pid (\d+)\.\s+lingering 1`)[0]
 		j.kill(j.Process.Pid, syscall.SIGTERM)
 		if j.expect("result"); runs(child) {
 			t.Error("the child runs")
 		}
 	})
-	t.Run("may be left", func(t *testing.T) {
+	t.Run("are left by default", func(t *testing.T) {
 		t.Parallel()
-		j := start(t, "LEAVE=1 exec supervised sh job", "job", script)
+		j := start(t, "exec supervised sh job", "job", script)
 		child := j.expect(`pid (\d+)\.\s+result {0 false false} <nil>`)[0]
 		if !runs(child) {
 			t.Fatal("the child has ended")
 		}
 		j.kill(child, syscall.SIGKILL)
 	})
+}
+
+// exitsAtASignal is a command that exits with 0 at a signal, and has a child that no signal for the job reaches.
+const exitsAtASignal = `trap "exit 0" TERM HUP QUIT; setsid sh -c 'echo "pids $1 $$."; exec sleep 100' sh $PPID & wait`
+
+func TestChildrenEndIfTheCommandExitsAfterASignal(t *testing.T) {
+	t.Parallel()
+	for _, env := range []string{"WAIT=", "WAIT=1"} {
+		for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
+			j := start(t, env+" exec supervised sh job", "job", exitsAtASignal)
+			child := j.expect(`pids \d+ (\d+)\.`)[0]
+			j.kill(j.Process.Pid, sig)
+			if j.expect(`result {0 false false} <nil>`); runs(child) {
+				t.Errorf("%s, %v: the child runs", env, sig)
+			}
+		}
+	}
 }
 
 func TestACommandThatDoesNotStart(t *testing.T) {

@@ -99,6 +99,37 @@ func TestCtrlZStopsTheJobAndFgResumesIt(t *testing.T) {
 	term.expect(`resumed\s+result {0 false false} <nil>`)
 }
 
+func TestCtrlZStopsACommandThatAnswersWithSIGSTOP(t *testing.T) {
+	term := openTerminal(t, "job", `trap 'kill -STOP $$; echo resumed; exit 0' TSTP; echo ready; while :; do read a; done`)
+	term.press("supervised sh job\n")
+	term.expect("ready")
+	term.press(ctrlZ + "\n") // the line ends a read that began after the signal
+	term.expect("Stopped")
+	term.press("fg\n")
+	term.expect(`resumed\s+result {0 false false} <nil>`)
+}
+
+func TestCtrlZStopsAJobOfWhichOnlyChildrenAreLeft(t *testing.T) {
+	term := openTerminal(t, "job", `(read a </dev/tty; echo "got $a") &`)
+	term.press("WAIT=1 supervised sh job\n")
+	term.expect("lingering")
+	term.press(ctrlZ)
+	term.expect("Stopped")
+	term.press("fg\nline\n")
+	term.expect(`got line\s+result {0 false false} <nil>`)
+}
+
+func TestChildrenEndIfTheCommandsExitOvertakesASignalForTheJob(t *testing.T) {
+	term := openTerminal(t, "job", exitsAtASignal)
+	term.press("supervised sh job\n")
+	pids := term.expect(`pids (\d+) (\d+)\.`)
+	guard, _ := inspect(pids[0])
+	term.kill(-guard.parent, syscall.SIGTERM)
+	if term.expect(`result {0 false false} <nil>`); runs(pids[1]) {
+		t.Error("the child runs")
+	}
+}
+
 func TestACommandMayIgnoreCtrlZ(t *testing.T) {
 	term := openTerminal(t, "job", `trap "" TSTP; echo ready; read a; echo "got $a"`)
 	term.press("supervised sh job\n")

@@ -46,14 +46,14 @@ func (w *witness) start() {
 	w.shell, w.input = shell, input
 }
 
-// saw reports whether the group has got sig since the last call. A new shell takes the place of the old one.
-func (w *witness) saw(sig syscall.Signal) bool {
+// ask returns the first signal that the group has got since the last call, or 0. A new shell takes the place of the old one.
+func (w *witness) ask() syscall.Signal {
 	if w == nil {
-		return false
+		return 0
 	}
 	old := *w
 	w.start()
-	return old.dismiss() == sig
+	return old.dismiss()
 }
 
 // dismiss ends the shell, and returns the signal that it has got, or 0. A pending signal arrives before the end of the input does.
