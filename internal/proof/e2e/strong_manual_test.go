@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,7 +18,7 @@ import (
 // TestTutorial does. Then it runs the recipes again, with failures.
 func TestManualOfStrongBuckets(t *testing.T) {
 	t.Parallel()
-	need(t, "curl", installed("curl"))
+	need(t, "curl", curlPrintsHeaders())
 	need(t, "curl", installed("uuidgen"))
 	m := strongManual{reader: &reader{t: t, dir: t.TempDir(), base: freeBlock(t)}}
 	if err := os.Symlink(binary, filepath.Join(m.dir, "dunlin")); err != nil {
@@ -38,6 +39,22 @@ func TestManualOfStrongBuckets(t *testing.T) {
 	m.transferWithFailures()
 	m.stockTwice()
 	m.goWithFailures()
+}
+
+// curlPrintsHeaders returns an error unless curl knows the %header{} of the recipes.
+func curlPrintsHeaders() error {
+	out, err := exec.Command("curl", "--version").Output()
+	if err != nil {
+		return err
+	}
+	var major, minor int
+	if _, err := fmt.Sscanf(string(out), "curl %d.%d", &major, &minor); err != nil {
+		return fmt.Errorf("reading the version of curl: %w", err)
+	}
+	if major < 7 || major == 7 && minor < 84 {
+		return fmt.Errorf("curl %d.%d lacks %%header{}, which came with 7.84", major, minor)
+	}
+	return nil
 }
 
 type strongManual struct {
