@@ -12,11 +12,13 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // TestManualOfStrongBuckets runs each command of docs/strong.md and docs/locks.md, and compares its answer with the text as
 // TestTutorial does. Then it runs the recipes again, with failures.
 func TestManualOfStrongBuckets(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	need(t, "curl", curlPrintsHeaders())
 	need(t, "curl", installed("uuidgen"))
