@@ -152,6 +152,9 @@ func (c *lockCmd) take(ctx context.Context, b *client.Bucket, waiting func(held 
 // another read, because a waiting request cannot distinguish a held lock from a cluster that hangs.
 func (c *lockCmd) gaveUp(ctx context.Context, b *client.Bucket) error {
 	cause := context.Cause(ctx)
+	if cause == errCtrlC {
+		supervise.Interrupt()
+	}
 	if !errors.Is(cause, errOver) {
 		return &exitCode{exitNoLock, c.named(fmt.Errorf("stopped waiting for the lock: %w", cause))}
 	}

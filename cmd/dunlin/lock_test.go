@@ -7,6 +7,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -103,6 +104,11 @@ func (t lockTest) exitCodes() {
 	if err := os.WriteFile(text, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	script := filepath.Join(dir, "script")
+	if err := os.WriteFile(script, []byte(`echo "without a first line: $1"`), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.ends(t.dunlin("lock", "locks", "k", "--", script, "runs"), 0, "without a first line: runs")
 	t.hold("--holder=ann", "k")
 	for _, c := range []struct {
 		args, text string
@@ -168,6 +174,12 @@ func (t lockTest) endOfAWait() {
 		p.says(t.T, "waiting")
 		t.signal(p, syscall.SIGTERM)
 		t.ends(p, exitNoLock, "stopped waiting")
+	}
+	if !signal.Ignored(syscall.SIGINT) { // a calling script ends only if the waiter dies of the signal
+		p := t.start("", "wait", "true")
+		p.says(t.T, "waiting")
+		t.signal(p, syscall.SIGINT)
+		p.exits(t.T, -1)
 	}
 
 	node, err := url.Parse(t.url)

@@ -70,19 +70,24 @@ func main() {
 	os.Exit(code)
 }
 
+// errCtrlC is the cause of a context that SIGINT has ended.
+var errCtrlC = fmt.Errorf("%w", context.Canceled)
+
 // signals returns a context that ends with the first SIGINT or SIGTERM. The
 // second one ends the process at once.
 func signals() (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancelCause(context.Background())
 	got := make(chan os.Signal, 2)
 	signal.Notify(got, syscall.SIGINT, syscall.SIGTERM)
 	go func() {
-		<-got
-		cancel()
+		if <-got == syscall.SIGINT {
+			cancel(errCtrlC)
+		}
+		cancel(nil)
 		<-got
 		os.Exit(130)
 	}()
-	return ctx, cancel
+	return ctx, func() { cancel(nil) }
 }
 
 // exitCode is an error that carries its own exit code. With a nil reason

@@ -3,6 +3,7 @@ package supervise
 import (
 	"encoding/gob"
 	"errors"
+	"io"
 	"os"
 	"os/signal"
 	"slices"
@@ -93,7 +94,11 @@ func (g *guard) start() bool {
 	}
 	attr := &syscall.SysProcAttr{Setpgid: g.OwnGroup}
 	dieWithParent(attr)
-	pid, err := syscall.ForkExec(g.Path, g.Args, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: attr})
+	process := &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: attr}
+	pid, err := syscall.ForkExec(g.Path, g.Args, process)
+	if err == syscall.ENOEXEC && isText(g.Path) { // a script without #!, which shells, cron and env give to sh
+		pid, err = syscall.ForkExec("/bin/sh", append([]string{"sh", g.Path}, g.Args[1:]...), process)
+	}
 	if err != nil {
 		g.result = report{NotStarted: true, Errno: syscall.EINVAL}
 		errors.As(err, &g.result.Errno)
@@ -102,6 +107,17 @@ func (g *guard) start() bool {
 	g.command = pid
 	_, _ = syscall.Setsid() // fails only for the leader of a group
 	return true
+}
+
+// isText reports whether a file begins without a zero byte. A program for another processor has one.
+func isText(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	head, err := io.ReadAll(io.LimitReader(f, 128))
+	return err == nil && !slices.Contains(head, 0)
 }
 
 // watch returns when the command and its descendants have ended.

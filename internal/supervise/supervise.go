@@ -76,6 +76,7 @@ func (c *Command) Run(ctx context.Context, lease Lease) (Result, error) {
 		s.witness = startWitness(caught)
 		defer s.witness.dismiss()
 	}
+	restoreModes := saveModes()
 	adoptOrphans()
 	if err := s.startGuard(); err != nil {
 		return Result{}, fmt.Errorf("starting the command's guard: %v", err)
@@ -90,6 +91,9 @@ func (c *Command) Run(ctx context.Context, lease Lease) (Result, error) {
 		killDescendants()
 	}
 	ended := s.guard.Wait()
+	if !last.Done || last.Status.Signaled() {
+		restoreModes()
+	}
 	switch {
 	case !last.Done:
 		return Result{}, fmt.Errorf("the command's guard has died (%v), so the command was killed", ended)
@@ -127,7 +131,7 @@ type supervisor struct {
 
 // hasTerminal reports whether this process has a controlling terminal, whatever its standard streams are.
 func hasTerminal() bool {
-	fd, err := syscall.Open("/dev/tty", syscall.O_RDONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
+	fd, err := openTerminalDevice()
 	if err == nil {
 		_ = syscall.Close(fd) // nothing was written
 	}

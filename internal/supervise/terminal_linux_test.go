@@ -87,6 +87,12 @@ func TestTheCommandAndItsPipelineReadTheTerminal(t *testing.T) {
 	term.expect(`pager got q\s+result {0 false false} <nil>`)
 }
 
+func TestAKilledCommandLeavesTheTerminalAsItWas(t *testing.T) {
+	term := openTerminal(t, "job", `stty -icanon; kill -KILL $$`, "check", `stty -a | grep -o -e '-*icanon' | sed 's/.*/mode is &./'`)
+	term.press("supervised sh job; sh check\n")
+	term.expect(`mode is icanon\.`)
+}
+
 func TestCtrlZStopsTheJobAndFgResumesIt(t *testing.T) {
 	term := openTerminal(t, "job", `echo ready; read a; echo "got $a"; kill -TSTP $$; echo resumed`)
 	term.press("supervised sh job\n")
