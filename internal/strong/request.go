@@ -62,5 +62,8 @@ type Replica struct {
 }
 
 func (e *Error) Error() string {
+	if e.N == 0 { // the request has ended before a vote
+		return e.Reason
+	}
 	return fmt.Sprintf("%d of %d primaries voted, %d are needed: %s", e.Acked, e.N, e.Required, e.Reason)
 }

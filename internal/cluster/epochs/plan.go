@@ -80,9 +80,11 @@ func (p Planner) Next(req Request, live []ring.Layout) (ring.Layout, error) {
 func named(live []ring.Layout, node string, lost bool) (ring.Member, error) {
 	newest := live[len(live)-1]
 	m, known := Find(live[len(live)-1:], node)
-	if !known && lost {
+	if !known {
 		m, known = Find(live, node)
-		known = known && !newest.IsRemoved(m.ID)
+		if known = known && !newest.IsRemoved(m.ID); known && !lost {
+			return m, Refuse("%s is leaving already, and has not handed over all that it holds: keep it running, and see dunlin status --watch", m.Name)
+		}
 	}
 	if !known {
 		return m, Refuse("no member is called %q; the members are %s", node, strings.Join(memberNames(newest), ", "))

@@ -26,6 +26,7 @@ func TestPlans(t *testing.T) {
 		{quiet, "a", "b", Request{Action: ActionRemove, Node: "b"}, "a, c, d", ""},
 		{quiet, "a", "", Request{Action: ActionRemove, Node: "b"}, "", "b answers"},
 		{changing, "a", "d", Request{Action: ActionRemove, Node: "d"}, "a, b, c", ""},
+		{changing, "a", "", Request{Action: ActionLeave, Node: "d"}, "", "d is leaving already"},
 		{removed, "a", "c", Request{Action: ActionRemove, Node: "c"}, "", "no member is called"},
 		{quiet, "a", "b", Request{Action: ActionReplace, Node: "b"}, "", "no new node is called"},
 		{quiet, "a", "", Request{Action: ActionReplace, Node: "b"}, "", "nothing to replace"},
