@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 )
 
@@ -55,7 +56,7 @@ func collectEagerly(t *testing.T, s *Store) (collected bool) {
 
 // A move writes a record's key and headers again. If they counted as garbage, the collector would never come to rest.
 func TestOnlyGarbageIsCollected(t *testing.T) {
-	for _, size := range recordSizes {
+	for _, size := range recordSizes[:tier.Seeds(uint64(len(recordSizes)))] {
 		t.Run(fmt.Sprintf("key=%d,value=%d", size.key, size.value), func(t *testing.T) {
 			path, opt := t.TempDir(), Options{Durability: OS, Partitions: 4}
 			s, d := openTest(t, path, opt)

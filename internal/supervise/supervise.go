@@ -200,7 +200,7 @@ func (s *supervisor) follow(ctx context.Context) report {
 }
 
 func (s *supervisor) pass(sig syscall.Signal) {
-	delivered := s.witness.ask() == sig
+	delivered := s.witness.claim(sig)
 	s.ctrlC = s.ctrlC || delivered && sig == syscall.SIGINT
 	s.send(order{Signal: sig, Delivered: delivered})
 }
@@ -217,7 +217,7 @@ func (s *supervisor) allowLeaving() {
 }
 
 // jobInterrupted also asks the witness, because the command's end may have overtaken the signal.
-func (s *supervisor) jobInterrupted() bool { return s.ctrlC || s.witness.ask() == syscall.SIGINT }
+func (s *supervisor) jobInterrupted() bool { return s.ctrlC || s.witness.claim(syscall.SIGINT) }
 
 // receive returns a channel with the messages of a stream. It is closed when the other process has ended.
 func receive[T any](stream *gob.Decoder) <-chan T {

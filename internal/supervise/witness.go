@@ -17,6 +17,7 @@ type witness struct {
 	script string
 	shell  *exec.Cmd // nil: none runs
 	input  io.Closer
+	seen   map[syscall.Signal]bool // signals for the group that this process has not handled yet
 }
 
 func startWitness(signals []os.Signal) *witness {
@@ -24,7 +25,7 @@ func startWitness(signals []os.Signal) *witness {
 	for _, s := range signals {
 		fmt.Fprintf(&script, "trap 'exit %d' %[1]d; ", int(s.(syscall.Signal)))
 	}
-	w := &witness{script: script.String() + "echo; read line; exit 0"}
+	w := &witness{script: script.String() + "echo; read line; exit 0", seen: map[syscall.Signal]bool{}}
 	w.start()
 	return w
 }
@@ -53,7 +54,20 @@ func (w *witness) ask() syscall.Signal {
 	}
 	old := *w
 	w.start()
-	return old.dismiss()
+	sig := old.dismiss()
+	w.seen[sig] = true
+	return sig
+}
+
+// claim reports whether the group has got a signal that this process has got. Go delivers pending signals by their numbers, so the
+// shell may have reported this one while the process handled another.
+func (w *witness) claim(sig syscall.Signal) bool {
+	if w == nil {
+		return false
+	}
+	w.ask()
+	defer delete(w.seen, sig)
+	return w.seen[sig]
 }
 
 // dismiss ends the shell, and returns the signal that it has got, or 0. A pending signal arrives before the end of the input does.
