@@ -83,10 +83,10 @@ func (c *cluster) begin(t *testing.T, rows []row, running *sync.WaitGroup, fault
 }
 
 // A cluster makes one change at a time, and a member that is away holds the change up. So these rows take turns, and the cluster
-// recovers before each. Five members keep their majority when a row stops another one beside n1.
+// recovers before each. The five members of the region home keep their majority when a row stops another one beside n1.
 func TestChangesOfMembers(t *testing.T) {
 	eachFault(t, func(t *testing.T, f fault) {
-		c := newCluster(t, f, "home", "home", "home", "home", "far")
+		c := newCluster(t, f, "home", "home", "home", "home", "far", "home")
 		for _, r := range memberRows {
 			test := r.test
 			r.test = func(x *cell) {

@@ -17,7 +17,7 @@ var lastRows = []row{
 	}},
 }
 
-// memberRows run in this order. At first, n1 to n4 are in the region home, and n5 is in the region far.
+// memberRows run in this order. At first, n5 is in the region far, and the other five are in the region home.
 var memberRows = []row{
 	{"repair", "running", func(x *cell) {
 		x.order(x.T, slowN4)
