@@ -1,4 +1,4 @@
-# Two stages: build with the official Go image, ship one static binary and empty directories for data and keys.
+# Two stages: build with the official Go image, ship one static binary, certificate authorities, and empty directories for data and keys.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
@@ -12,11 +12,14 @@ RUN CGO_ENABLED=0 go build -pgo cmd/dunlin/load.pgo -trimpath -buildvcs=false -o
 
 FROM scratch
 COPY --from=build /out/dunlin /dunlin
+# For backups to S3 by HTTPS.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 # A new volume takes its owner from here.
 COPY --from=build --chown=65532:65532 /out/data /data
 COPY --from=build --chown=65532:65532 /out/data /keys
 USER 65532:65532
-ENV DUNLIN_DATA=/data
+# A restore from a pipe needs a temporary file. The volume is writable even if the root file system is read-only.
+ENV DUNLIN_DATA=/data TMPDIR=/data
 VOLUME ["/data"]
 EXPOSE 8000 8100 8200 8200/udp
 HEALTHCHECK --interval=3s --timeout=2s --start-period=15s --retries=3 CMD ["/dunlin", "health"]

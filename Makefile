@@ -12,7 +12,7 @@ DIST ?= dist
 build:
 	go build -pgo cmd/dunlin/load.pgo -ldflags "-X github.com/dunlindb/dunlin/internal/version.linked=$$(packaging/head-commit)" -o dunlin ./cmd/dunlin
 
-# Tarballs, Debian packages and checksums. Each of the PLATFORMS takes some minutes the first time.
+# Tarballs, Debian packages, the clients' packages and checksums. Each of the PLATFORMS takes some minutes the first time.
 release:
 	packaging/release $(DIST) $(PLATFORMS)
 
@@ -42,9 +42,9 @@ mutants:
 	DUNLIN_MUTANTS='$(MUTANTS)' go test -count=1 -v -timeout 12h -run '^TestMutants$$' ./internal/proof/sim
 
 # Measures Dunlin beside the other servers that are installed (about three minutes a round) and writes the tables of
-# docs/results.md. BENCH gives more flags, e.g. BENCH="--rounds 1 --bin ~/go/bin".
+# internal/proof/bench/TABLES.md. BENCH gives more flags, e.g. BENCH="--rounds 1 --bin ~/go/bin".
 bench:
-	go run ./internal/proof/bench --write docs/results.md $(BENCH)
+	go run ./internal/proof/bench --write internal/proof/bench/TABLES.md $(BENCH)
 
 # Profiles three nodes under load, for the compiler (profile-guided optimization). Worth it after a change of what a request
 # does; an old profile does no harm.

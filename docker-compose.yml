@@ -20,6 +20,8 @@ x-settings: &settings
   DUNLIN_CLUSTER: ${DUNLIN_CLUSTER:-dunlin}
   DUNLIN_SECRET: ${DUNLIN_SECRET:-}
   DUNLIN_DURABILITY: ${DUNLIN_DURABILITY:-fsync}
+  # Set it to on against DNS rebinding, unless other containers call the nodes by name.
+  DUNLIN_LOOPBACK_HOSTS: ${DUNLIN_LOOPBACK_HOSTS:-off}
 
 services:
   n1:

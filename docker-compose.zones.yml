@@ -30,6 +30,7 @@ x-settings: &settings
   DUNLIN_CLUSTER: ${DUNLIN_CLUSTER:-dunlin}
   DUNLIN_SECRET: ${DUNLIN_SECRET:-}
   DUNLIN_DURABILITY: ${DUNLIN_DURABILITY:-fsync}
+  DUNLIN_LOOPBACK_HOSTS: ${DUNLIN_LOOPBACK_HOSTS:-off}
 
 x-joining: &joining
   <<: *settings

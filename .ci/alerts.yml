@@ -129,3 +129,25 @@ tests:
             exp_annotations:
               summary: The clock of n2 differs from that of Prometheus by 5s
               action: *action
+
+  - name: the backup job stops; n2 is new and has not heard of a backup yet
+    interval: 1m
+    input_series:
+      - {series: 'dunlin_cluster_last_backup_timestamp_seconds{instance="n1"}', values: 3600x2400}
+      - {series: 'dunlin_cluster_last_backup_timestamp_seconds{instance="n2"}', values: 0x2400}
+    alert_rule_test:
+      - {alertname: DunlinBackupOld, eval_time: 36h, exp_alerts: []}
+      - alertname: DunlinBackupOld
+        eval_time: 38h
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations:
+              summary: The last complete backup began 1d 13h 0m 0s ago
+              action: Run the job that calls dunlin backup, and read its output. If you do not back up daily, change the limit in this rule.
+
+  - name: the cluster never had a backup
+    interval: 1m
+    input_series:
+      - {series: 'dunlin_cluster_last_backup_timestamp_seconds{instance="n1"}', values: 0x2400}
+    alert_rule_test:
+      - {alertname: DunlinBackupOld, eval_time: 38h, exp_alerts: []}

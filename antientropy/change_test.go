@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/ring"
@@ -145,7 +146,7 @@ func TestAJoinerIsFilledFromEveryOldOwnerAndOnlyThenWhole(t *testing.T) {
 			}
 		}
 		c.setDown(down, false)
-		c.until(time.Minute, "whole", func() bool { _, left := c.joiner.s.Unfilled(); return len(left) == 0 })
+		poll.Eventually(c.t, time.Minute, "whole", func() bool { _, left := c.joiner.s.Unfilled(); return len(left) == 0 })
 		if d := c.holdsAll(c.joiner, c.moved); d != "" || len(c.filling(c.joiner)) > 0 {
 			t.Error(d, c.filling(c.joiner))
 		}
@@ -173,7 +174,7 @@ func TestAnExchangeBegunBeforeTheEpochSettledDoesNotCount(t *testing.T) {
 		// The epoch settles while the last of these exchanges is under way.
 		c.setFault(func(_, to int, endpoint string) fault {
 			if to == 3 && endpoint == EndpointRoots {
-				return fault{delay: time.Second}
+				return fault{Delay: time.Second}
 			}
 			return fault{}
 		})
@@ -310,8 +311,8 @@ func TestARemovedOwnerIsNotWaitedFor(t *testing.T) {
 		c.know(2, c.both(), 0, 1, 2, 4)
 		c.setDown(c.nodes[3], true)
 		c.start()
-		c.until(2*time.Minute, "whole", func() bool { return len(c.filling(c.joiner)) == 0 })
-		c.until(2*time.Minute, "no damage", func() bool {
+		poll.Eventually(c.t, 2*time.Minute, "whole", func() bool { return len(c.filling(c.joiner)) == 0 })
+		poll.Eventually(c.t, 2*time.Minute, "no damage", func() bool {
 			m, _ := c.nodes[0].store.Marks(c.old.Owned(c.nodes[0].id)[0])
 			return m == 0
 		})
@@ -338,7 +339,7 @@ func TestARestartInTheMiddleOfFillingGoesOn(t *testing.T) {
 			c.joiner.boot(uint64(100+step), Options{})
 			c.joiner.s.Start()
 		}
-		c.until(5*time.Minute, "whole", func() bool { _, left := c.joiner.s.Unfilled(); return len(left) == 0 })
+		poll.Eventually(c.t, 5*time.Minute, "whole", func() bool { _, left := c.joiner.s.Unfilled(); return len(left) == 0 })
 		if d := c.holdsAll(c.joiner, c.moved); d != "" || len(c.filling(c.joiner)) > 0 {
 			t.Error(d, c.filling(c.joiner))
 		}
@@ -349,7 +350,7 @@ func TestARestartInTheMiddleOfFillingGoesOn(t *testing.T) {
 			t.Errorf("unfilled after a restart: %v", left)
 		}
 		c.joiner.s.Start()
-		c.until(time.Minute, "proven again", func() bool { _, left := c.joiner.s.Unfilled(); return len(left) == 0 })
+		poll.Eventually(c.t, time.Minute, "proven again", func() bool { _, left := c.joiner.s.Unfilled(); return len(left) == 0 })
 	})
 }
 
@@ -366,7 +367,7 @@ func TestASourceThatCrashesInTheMiddleIsWaitedFor(t *testing.T) {
 			if to == source.index && endpoint == EndpointObjects {
 				fetches++
 				c.down[source.id] = true // in the middle of this call
-				return fault{lostReply: true}
+				return fault{AnswerLost: true}
 			}
 			return fault{}
 		})
@@ -377,7 +378,7 @@ func TestASourceThatCrashesInTheMiddleIsWaitedFor(t *testing.T) {
 		}
 		c.setFault(nil)
 		c.setDown(source, false)
-		c.until(2*time.Minute, "whole", func() bool { return len(c.filling(c.joiner)) == 0 })
+		poll.Eventually(c.t, 2*time.Minute, "whole", func() bool { return len(c.filling(c.joiner)) == 0 })
 		if got, _ := c.joiner.store.Get(only); got.Object.IsZero() {
 			t.Error("what only the crashed source held is missing")
 		}
@@ -403,7 +404,7 @@ func TestAWriteDuringTheFillArrives(t *testing.T) {
 				t.Fatal("never whole beside writes")
 			}
 		}
-		c.until(2*time.Minute, "the writes arrive", func() bool {
+		poll.Eventually(c.t, 2*time.Minute, "the writes arrive", func() bool {
 			for _, k := range keys {
 				if got, _ := c.joiner.store.Get(k); got.Object.IsZero() {
 					return false
@@ -432,7 +433,7 @@ func TestACancelledChangeIsComparedAndMovesNothing(t *testing.T) {
 			t.Errorf("%d partitions of the old owners and %d of the joiner are compared, %d were to move", compared, len(left), len(c.moved))
 		}
 		c.start()
-		c.until(2*time.Minute, "compared", func() bool {
+		poll.Eventually(c.t, 2*time.Minute, "compared", func() bool {
 			return !slices.ContainsFunc(c.nodes, func(n *testNode) bool { _, left := n.s.Unfilled(); return len(left) > 0 })
 		})
 		for i, n := range c.nodes[:4] {

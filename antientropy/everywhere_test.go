@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/ring"
@@ -86,15 +87,13 @@ func TestAWriteDuringAnExchangeIsNotEverywhere(t *testing.T) {
 
 // Whatever is written where, and whatever exchanges come to: what passes for held everywhere is.
 func TestNothingPassesForEverywhereThatIsNot(t *testing.T) {
-	if testing.Short() {
-		t.Skip("15,000 steps one after another; for the race detector, which runs with -short, other tests run exchanges at the same time")
-	}
+	tier.SkipRace(t, "15,000 steps, one after another")
 	known := 0
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {
 			dice := rand.New(rand.NewPCG(seed, 1))
 			w := newWorld(t, worldOptions{nodes: 4, partitions: 4, idle: true})
-			w.setFault(func(int, int, string) fault { return fault{lost: dice.IntN(10) == 0, lostReply: dice.IntN(10) == 0} })
+			w.setFault(func(int, int, string) fault { return fault{Lost: dice.IntN(10) == 0, AnswerLost: dice.IntN(10) == 0} })
 			for i := range 300 {
 				k := w.key(dice.IntN(10))
 				switch dice.IntN(10) {

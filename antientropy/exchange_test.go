@@ -13,6 +13,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/peernet"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -51,6 +53,7 @@ func TestRandomDivergenceConverges(t *testing.T) {
 
 func converge(t *testing.T, nodes int, steps []step, faults []int) string {
 	w := newWorld(t, worldOptions{nodes: nodes, partitions: 8, idle: true})
+	w.nodes[0].old.Store(len(steps)%2 == 0)
 	want := make(map[replica.Key]vclock.Object)
 	for i, st := range steps {
 		k := w.key(st.key)
@@ -67,15 +70,15 @@ func converge(t *testing.T, nodes int, steps []step, faults []int) string {
 		if n < len(faults) {
 			switch faults[n] {
 			case 0, 1:
-				f.lost = true
+				f.Lost = true
 			case 2, 3:
-				f.lostReply = true
+				f.AnswerLost = true
 			case 4:
-				f.twice = true
+				f.Twice = true
 			case 5:
-				f.delay = 11 * time.Second
+				f.Delay = 11 * time.Second
 			case 6:
-				f.late = 7 * time.Second
+				f.Again = 7 * time.Second
 			}
 		}
 		n++
@@ -106,7 +109,7 @@ func TestReplicasAreEqualAMinuteAfterAHeal(t *testing.T) {
 		for i := range 500 {
 			w.writeAll(w.key(i), "old")
 		}
-		cut := func(from, to int, _ string) fault { return fault{lost: from/2 != to/2} }
+		cut := func(from, to int, _ string) fault { return fault{Lost: from/2 != to/2} }
 		w.setFault(cut)
 		for i := range 300 {
 			w.write(w.key(i), i%3, fmt.Sprint("new", i))
@@ -145,9 +148,7 @@ func TestNoDifferenceCostsOneMessagePair(t *testing.T) {
 
 // Ten different keys of 1 KB among 200 000 cost at most a hundred times their own bytes.
 func TestFewDifferencesCostFewBytes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("measures; for the race detector, which runs with -short, other tests do the same")
-	}
+	tier.SkipRace(t, "it measures")
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, worldOptions{nodes: 2, partitions: 64, n: 2, idle: true})
 		value := strings.Repeat("x", 1000)
@@ -376,7 +377,7 @@ func TestAWriteBetweenIsNoDirtySum(t *testing.T) {
 		w.writeAll(w.key(1), "same")
 		w.nodes[0].store.write(w.key(1), "new", true, false)
 		w.setFault(func(_, _ int, endpoint string) fault {
-			if endpoint == EndpointKeys { // the write reaches the peer between its sums and its keys
+			if endpoint == EndpointDiff { // the write reaches the peer between its sums and its keys
 				c, _ := w.nodes[0].store.Get(w.key(1))
 				_ = w.nodes[1].store.Merge(t.Context(), w.key(1), c.Object, replica.MergeOptions{})
 			}
@@ -490,6 +491,7 @@ func TestRefusals(t *testing.T) {
 		short := rootsRequest{epoch: 1, asked: bitmap{1}}
 		leaves := leavesRequest{epoch: 1, partitions: []int{apart}}
 		keys := keysRequest{epoch: 1, spans: []span{{partition: apart, leaf: replica.AllLeaves}}}
+		diff := diffRequest{epoch: 1, probes: []probe{{Range: replica.Range{Partition: apart}}}}
 		fetch := objectsRequest{epoch: 1, fetch: []replica.Cursor{at}}
 		push := objectsRequest{epoch: 1, kind: objectsPush, push: []named{{k.Bucket, k.Key, 0, testObject()}}}
 		for i, c := range []struct {
@@ -500,6 +502,7 @@ func TestRefusals(t *testing.T) {
 			{EndpointRoots, roots.encode(), peer.CodeEpoch}, {EndpointRoots, short.encode(), CodeBadRequest},
 			{EndpointLeaves, leaves.encode(), CodeNotOurs}, {EndpointKeys, keys.encode(), CodeNotOurs},
 			{EndpointObjects, fetch.encode(), CodeNotOurs}, {EndpointObjects, push.encode(), CodeNotOurs},
+			{EndpointDiff, diff.encode(), CodeNotOurs}, {EndpointDiff, nil, CodeBadRequest},
 			{EndpointRoots, []byte{1}, CodeBadRequest}, {EndpointObjects, nil, CodeBadRequest},
 		} {
 			_, err := w.nodes[1].s.Handlers()[c.endpoint](t.Context(), w.nodes[0].id, c.body)
@@ -521,7 +524,7 @@ func TestSilentPeerEndsTheExchange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, worldOptions{nodes: 2, partitions: 1, n: 2, idle: true})
 		w.nodes[0].store.write(w.key(1), "a", false, false)
-		w.setFault(func(_, _ int, endpoint string) fault { return fault{lostReply: endpoint == EndpointObjects} })
+		w.setFault(func(_, _ int, endpoint string) fault { return fault{AnswerLost: endpoint == EndpointObjects} })
 		began := time.Now()
 		_, err := w.once(0, 1)
 		if !errors.Is(err, context.DeadlineExceeded) || time.Since(began) > 11*time.Second {
@@ -540,7 +543,7 @@ func TestOptionsAreChecked(t *testing.T) {
 		t.Error("no dependencies")
 	}
 	n := &testNode{id: [16]byte{1}, store: newMemStore([16]byte{1}, 1)}
-	deps := Deps{Self: n.id, Local: n.store, Peers: n, View: n}
+	deps := Deps{Self: n.id, Local: n.store, Peers: peernet.New(peernet.Options{}).Caller(n.id), View: n}
 	if _, err := New(deps, Options{BytesPerSecond: -1}); err == nil {
 		t.Error("a negative budget")
 	}
@@ -550,7 +553,8 @@ func TestOptionsAreChecked(t *testing.T) {
 	}
 	want := Options{
 		Interval: 20 * time.Second, RetryAfter: 5 * time.Second, BytesPerSecond: 16 << 20, AtOnce: 2,
-		CallTimeout: 10 * time.Second, Turn: 2 * time.Minute, ScrubEvery: time.Hour, MaxObject: 24 << 20,
+		CallTimeout: 10 * time.Second, Turn: 2 * time.Minute, ScrubEvery: time.Hour,
+		ScrubBytesPerSecond: 1 << 20, MaxObject: 24 << 20,
 	}
 	if d := cmp.Diff(want, s.opt); d != "" {
 		t.Error(d)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -19,7 +20,7 @@ func newRegions(t *testing.T, o worldOptions, regions string) *world {
 	w := newWorld(t, o)
 	w.setFault(func(from, to int, _ string) fault {
 		if o.regions[from] != o.regions[to] {
-			return fault{delay: ocean}
+			return fault{Delay: ocean}
 		}
 		return fault{}
 	})
@@ -65,7 +66,7 @@ func TestLongListsForAFarPeer(t *testing.T) {
 		if _, err := w.once(0, 1); err != nil || w.difference() != "" {
 			t.Fatal(err, w.difference())
 		}
-		lists := slices.DeleteFunc(w.takeCalls(), func(c callRecord) bool { return c.endpoint != EndpointKeys })
+		lists := slices.DeleteFunc(w.takeCalls(), func(c callRecord) bool { return c.endpoint != EndpointKeys && c.endpoint != EndpointDiff })
 		if len(lists) != 2 {
 			t.Errorf("%d requests for keys, want 2", len(lists))
 		}
@@ -94,9 +95,9 @@ func TestARegionCatchesUpSoonAfterItsReturn(t *testing.T) {
 func TestASilentRegionDelaysNoOtherExchange(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newRegions(t, worldOptions{idle: true}, "nyc nyc london tokyo tokyo tokyo")
-		w.setFault(func(_, to int, _ string) fault { return fault{lost: to >= 3} })
+		w.setFault(func(_, to int, _ string) fault { return fault{Lost: to >= 3} })
 		for to := 3; to < 6; to++ {
-			w.busy.Go(func() { _, _ = w.once(0, to) })
+			w.net.Go(func() { _, _ = w.once(0, to) })
 		}
 		time.Sleep(time.Second)
 		began := time.Now()
@@ -105,7 +106,7 @@ func TestASilentRegionDelaysNoOtherExchange(t *testing.T) {
 				t.Errorf("with node %d after %v: %v", to, time.Since(began), err)
 			}
 		}
-		w.busy.Wait()
+		w.net.Close()
 	})
 }
 
@@ -152,14 +153,14 @@ func TestAJoinerIsFilledFromNearSources(t *testing.T) {
 			c := joinInNYC(t, 800)
 			c.setFault(func(_, to int, _ string) fault { // the far sources answer first
 				if to < 2 {
-					return fault{delay: time.Second}
+					return fault{Delay: time.Second}
 				}
 				return fault{}
 			})
 			c.setDown(c.nodes[0], nearDown)
 			c.setDown(c.nodes[1], nearDown)
 			c.start()
-			c.until(time.Minute, "copied", func() bool { return c.holdsAll(c.joiner, c.moved) == "" })
+			poll.Eventually(c.t, time.Minute, "copied", func() bool { return c.holdsAll(c.joiner, c.moved) == "" })
 			fromFar := slices.ContainsFunc(c.takeCalls(), func(r callRecord) bool {
 				return r.from == 4 && r.to >= 2 && r.endpoint == EndpointObjects
 			})
@@ -168,7 +169,7 @@ func TestAJoinerIsFilledFromNearSources(t *testing.T) {
 			}
 			c.setDown(c.nodes[0], false)
 			c.setDown(c.nodes[1], false)
-			c.until(time.Minute, "whole", func() bool { return len(c.filling(c.joiner)) == 0 })
+			poll.Eventually(c.t, time.Minute, "whole", func() bool { return len(c.filling(c.joiner)) == 0 })
 		})
 	}
 }

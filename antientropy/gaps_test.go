@@ -42,7 +42,7 @@ func TestANodeThatWasAwayIsAGapUntilItIsCompared(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.setDown(away, true)
 		time.Sleep(10 * time.Second)
-		w.setFault(func(int, int, string) fault { return fault{lost: true} })
+		w.setFault(func(int, int, string) fault { return fault{Lost: true} })
 		w.setDown(away, false)
 		time.Sleep(30 * time.Second)
 		wantGaps(t, "it is back, and no exchange succeeds", stayed, Gaps{Uncompared: w.ring.Owned(stayed.id)})

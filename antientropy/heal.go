@@ -220,8 +220,9 @@ func (s *Syncer) heal(ctx context.Context, e *ring.Epochs, k replica.Key, others
 	if err := s.deps.Local.Merge(ctx, k, merged, replica.MergeOptions{Heal: true, Round: round}); err != nil {
 		return false, err
 	}
-	if own.Object.IsZero() && merged.IsZero() {
-		s.log.Error("a damaged record is given up: no other node has a copy that it can read", "op", "heal", "partition", k.Partition, "bucket", k.Bucket, "key", k.Key)
+	if own.Object.IsZero() && merged.IsZero() || len(others) == 0 && len(own.Object.Siblings) == 0 {
+		s.log.Error("a damaged record is given up, because no other node has a readable copy; restore the key from a backup",
+			"op", "heal", "partition", k.Partition, "bucket", k.Bucket, "key", k.Key)
 	}
 	return true, nil
 }

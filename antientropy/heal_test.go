@@ -1,13 +1,17 @@
 package antientropy
 
 import (
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 func (n *testNode) damage(k replica.Key) {
@@ -60,6 +64,28 @@ func TestADamagedRecordIsHealedOrStaysDamaged(t *testing.T) {
 	}
 }
 
+// In a strong bucket, the next request puts a promise in the place of a damaged record. Healing an only copy then loses its value.
+func TestTheLogNamesAnOnlyCopyThatIsHealedWithoutItsValue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, worldOptions{nodes: 1, partitions: 8, idle: true, opt: Options{ScrubEvery: -1}})
+		k, n := w.key(1), w.nodes[0]
+		var log strings.Builder
+		n.s.log = slog.New(slog.NewTextHandler(&log, nil))
+		w.writeAll(k, "v")
+		got, err := n.store.Get(k)
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.damage(k)
+		if err := n.store.Merge(t.Context(), k, vclock.Object{Context: got.Object.Context}, replica.MergeOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		if healed, err := n.s.heal(t.Context(), nil, k, nil); !healed || err != nil || !strings.Contains(log.String(), "is given up") {
+			t.Errorf("healed %v, %v; the log: %s", healed, err, &log)
+		}
+	})
+}
+
 // newLeave has two nodes and one replica of each key. The first node is to leave.
 func newLeave(t *testing.T) (c *change, leaver, heir *testNode) {
 	w := newWorld(t, worldOptions{nodes: 2, partitions: 8, n: 1, idle: true, opt: Options{ScrubEvery: -1}})
@@ -85,7 +111,7 @@ func TestADamagedRecordHoldsUpNoLeave(t *testing.T) {
 		leaver.damage(copied)
 		c.know(2, []*ring.Ring{c.old, c.next}, 0, 1)
 		c.start()
-		c.until(2*time.Minute, "the heir has all", func() bool { _, left := heir.s.Unfilled(); return len(left) == 0 })
+		poll.Eventually(c.t, 2*time.Minute, "the heir has all", func() bool { _, left := heir.s.Unfilled(); return len(left) == 0 })
 		leaver.s.Heal(copied)
 		time.Sleep(time.Minute)
 		if got, err := leaver.store.Get(copied); err != nil || got.Corrupt || got.Object.IsZero() {
@@ -114,8 +140,8 @@ func TestARecordIsNotHealedFromADroppedPartition(t *testing.T) {
 		c.copyKey(k, gainer, goes)      // it is filled
 		c.know(2, c.both(), 0, 1, 2, 3)
 
-		goes.s.pace.spend(goes.s.opt.BytesPerSecond * 5 / 2) // it has filled the gainer
-		w.busy.Go(func() {
+		goes.s.pace.spend(goes.s.opt.BytesPerSecond*5/2, time.Now()) // it has filled the gainer
+		w.net.Go(func() {
 			time.Sleep(time.Second)
 			c.know(2, []*ring.Ring{c.next}, 0, 1, 2, 3)
 			goes.store.with(k.Partition, func(p *memPart) { p.drop(replica.Cursor{Bucket: k.Bucket, Key: k.Key}) })
@@ -175,7 +201,7 @@ func TestAPartitionIsNotWholeBeforeItsRecordsAreHealed(t *testing.T) {
 			t.Fatal("whole with an incomplete record")
 		}
 		c.start()
-		c.until(time.Minute, "whole", whole)
+		poll.Eventually(c.t, time.Minute, "whole", whole)
 		if got, _ := stays.store.Get(k); got.Incomplete || string(got.Object.Siblings[0].Value) != "new" {
 			t.Errorf("the record is %+v", got)
 		}
@@ -196,7 +222,7 @@ func TestAnIncompleteRecordUnderRemovalHoldsUpNoJoin(t *testing.T) {
 		c.adopt(c.joiner, c.moved)
 		c.know(2, c.both(), 0, 1, 2, 3, 4)
 		c.start()
-		c.until(2*time.Minute, "filled", func() bool { return len(c.filling(c.joiner)) == 0 })
+		poll.Eventually(c.t, 2*time.Minute, "filled", func() bool { return len(c.filling(c.joiner)) == 0 })
 	})
 }
 
@@ -218,7 +244,7 @@ func TestAReapRoundHoldsUpNoHealing(t *testing.T) {
 				leaver.store.with(k.Partition, func(p *memPart) { reap(p, k) })
 				c.know(2, c.both(), 0, 1)
 				c.start()
-				c.until(5*time.Minute, "the heir has all", func() bool { _, left := heir.s.Unfilled(); return len(left) == 0 })
+				poll.Eventually(c.t, 5*time.Minute, "the heir has all", func() bool { _, left := heir.s.Unfilled(); return len(left) == 0 })
 			})
 		})
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 )
@@ -77,7 +78,7 @@ func disturb(w *world, rnd *rand.Rand) {
 	}
 	w.setFault(func(from, to int, endpoint string) fault {
 		lost := kind == 2 && to == victim.index && endpoint == EndpointObjects || kind == 3 && from/3 != to/3
-		return fault{delay: ocean, lost: lost}
+		return fault{Delay: ocean, Lost: lost}
 	})
 	if kind == 4 {
 		victim.s.Close()
@@ -170,7 +171,7 @@ func TestTheLagCoversHints(t *testing.T) {
 		if l := lagOf(t, target); l.Known {
 			t.Errorf("after a hint has arrived: %+v", l)
 		}
-		w.until(4*time.Second, "known again", func() bool { return lagOf(t, target).Known })
+		poll.Eventually(w.t, 4*time.Second, "known again", func() bool { return lagOf(t, target).Known })
 	})
 }
 
@@ -179,7 +180,7 @@ func TestTheLagThroughAChangeOfMembers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := joinInNYC(t, 50)
 		c.start()
-		c.until(time.Minute, "whole", func() bool { return len(c.filling(c.joiner)) == 0 })
+		poll.Eventually(c.t, time.Minute, "whole", func() bool { return len(c.filling(c.joiner)) == 0 })
 		time.Sleep(30 * time.Second)
 		if l := lagOf(t, c.nodes[0]); !l.Known || l.Lag > 30*time.Second {
 			t.Errorf("an old owner during the change: %+v", l)
@@ -188,7 +189,7 @@ func TestTheLagThroughAChangeOfMembers(t *testing.T) {
 		if l := lagOf(t, c.joiner); l.Known {
 			t.Errorf("the joiner, when reads have moved: %+v", l)
 		}
-		c.until(5*time.Second, "known again", func() bool {
+		poll.Eventually(c.t, 5*time.Second, "known again", func() bool {
 			return !slices.ContainsFunc(c.nodes, func(n *testNode) bool { return !lagOf(t, n).Known })
 		})
 	})
@@ -202,6 +203,6 @@ func TestTheLagIsKnownSoonAfterTreesAreReady(t *testing.T) {
 		w.start()
 		time.Sleep(3 * time.Second)
 		w.nodes[1].store.with(0, func(p *memPart) { p.unready = false })
-		w.until(8*time.Second, "known", func() bool { return lagOf(t, w.nodes[0]).Known })
+		poll.Eventually(w.t, 8*time.Second, "known", func() bool { return lagOf(t, w.nodes[0]).Known })
 	})
 }

@@ -78,7 +78,8 @@ func (s *Syncer) tryClear(ctx context.Context, e *ring.Epochs, p int) {
 		return
 	}
 	if err := s.deps.Local.ClearMark(ctx, p, mark, since); err != nil {
-		s.log.Error("a mark could not be cleared", "op", "marks", "partition", p, "err", err)
+		s.log.Error("cannot store that a partition is repaired, so it is repaired again; check the disk",
+			"op", "marks", "partition", p, "err", err)
 		return
 	}
 	s.marks.forget(p)

@@ -21,6 +21,7 @@ type metrics struct {
 	notReady    prometheus.Gauge
 	unfilled    prometheus.Gauge
 	filled      prometheus.Counter
+	scrubbed    prometheus.Counter
 }
 
 func newMetrics(r prometheus.Registerer) *metrics {
@@ -47,13 +48,27 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		marked:      gauge("marked_partitions", "Partitions of this node that are marked damaged, behind or filling."),
 		unfilled:    gauge("unfilled_partitions", "Partitions that this node gains and does not hold whole yet."),
 		filled:      prometheus.NewCounter(counter("filled_objects_total", "Objects brought over for partitions that this node gains.")),
+		scrubbed:    prometheus.NewCounter(counter("scrub_bytes_total", "Bytes that the scrub has read.")),
 		notReady:    gauge("unready_partitions", "Partitions of this node whose Merkle tree is being built."),
 	}
 	if r != nil {
 		r.MustRegister(m.exchanges, m.duration, m.keys, m.compared, m.left, m.bytes, m.recounts, m.differences,
-			m.heals, m.cleared, m.marked, m.notReady, m.unfilled, m.filled)
+			m.heals, m.cleared, m.marked, m.notReady, m.unfilled, m.filled, m.scrubbed)
 	}
 	return m
+}
+
+func scrubAgeMetric(seconds func() float64) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Namespace: "dunlin", Subsystem: "antientropy", Name: "scrub_age_seconds",
+		Help: "Age of the scrub's oldest check: the time since its last complete pass began.",
+	}, seconds)
+}
+
+// recounted counts a recount of a partition.
+func (m *metrics) recounted(cause string, differences int) {
+	m.recounts.WithLabelValues(cause).Inc()
+	m.differences.WithLabelValues(cause).Add(float64(differences))
 }
 
 // done counts an exchange that ended.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/ring"
@@ -90,7 +91,7 @@ func TestABucketWithMoreReplicasIsFilledAlone(t *testing.T) {
 			}
 		}
 		c.start()
-		c.until(5*time.Minute, "whole", func() bool {
+		poll.Eventually(c.t, 5*time.Minute, "whole", func() bool {
 			for _, n := range c.nodes {
 				if _, left := n.s.Unfilled(); len(left) > 0 {
 					return false
@@ -216,7 +217,7 @@ func TestWhoKeepsANarrowedPartitionTakesAllOver(t *testing.T) {
 				}
 				c.setDown(away, false)
 			}
-			c.until(5*time.Minute, "whole", whole)
+			poll.Eventually(c.t, 5*time.Minute, "whole", whole)
 			for i := range 100 {
 				k := own(c.wideKey(i))
 				for _, id := range c.next.Primaries(k.Partition) {

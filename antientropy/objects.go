@@ -52,6 +52,9 @@ func (x *exchange) flush(ctx context.Context) error {
 	}
 	wants, gives := x.wants, x.gives
 	x.wants, x.gives = nil, nil
+	if err := x.logGives(ctx, gives); err != nil {
+		return err
+	}
 	stale, err := x.fetch(ctx, wants, false)
 	if err != nil {
 		return err
@@ -143,7 +146,7 @@ func (x *exchange) take(ctx context.Context, asked []want, got []found) (stale [
 		}
 	}
 	failed, first := 0, error(nil)
-	errs, err := x.s.mergeAll(ctx, x.e, objects)
+	errs, err := x.s.mergeAll(ctx, x.e, objects, func(i int) replica.Fill { return x.fillOf(of[i].part) })
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/ring"
@@ -32,7 +34,7 @@ func TestSourcesInDifferentRoundsFillAll(t *testing.T) {
 		}
 		c.know(2, c.both(), 0, 1, 2, 3, 4)
 		c.start()
-		c.until(time.Minute, "whole", func() bool { return len(c.filling(c.joiner)) == 0 })
+		poll.Eventually(c.t, time.Minute, "whole", func() bool { return len(c.filling(c.joiner)) == 0 })
 		if got, _ := c.joiner.store.Get(k); got.Object.IsZero() {
 			t.Error("a key of a source in an earlier round is missing")
 		}
@@ -90,7 +92,10 @@ func twoJoinersAndASecondChange(t *testing.T, marks [6]replica.Mark, filled bool
 		}
 		c.start()
 		for _, i := range []int{1, 2, 3, 4, 5} {
-			c.until(3*time.Minute, fmt.Sprint("whole: node ", i), func() bool { _, left := w.nodes[i].s.Unfilled(); return len(left) == 0 })
+			poll.Eventually(c.t, 3*time.Minute, fmt.Sprint("whole: node ", i), func() bool {
+				_, left := w.nodes[i].s.Unfilled()
+				return len(left) == 0
+			})
 		}
 	})
 }
@@ -98,9 +103,7 @@ func twoJoinersAndASecondChange(t *testing.T, marks [6]replica.Mark, filled bool
 // 200 000 keys to an empty node: the sums of leaves are not asked for, and a message carries many keys of many
 // partitions.
 func TestFillingAnEmptyNodeIsEfficient(t *testing.T) {
-	if testing.Short() {
-		t.Skip("measures; for the race detector, which runs with -short, other tests do the same")
-	}
+	tier.SkipRace(t, "it measures")
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, worldOptions{nodes: 2, members: 1, partitions: 256, n: 2, idle: true})
 		c := &change{world: w, old: w.ring, joiner: w.nodes[1]}
@@ -171,7 +174,7 @@ func TestMembersWithDifferentBasesAreFilled(t *testing.T) {
 			}
 		}
 		c.start()
-		w.until(time.Minute, "filled", func() bool { _, left := w.nodes[2].s.Unfilled(); return len(left) == 0 })
+		poll.Eventually(w.t, time.Minute, "filled", func() bool { _, left := w.nodes[2].s.Unfilled(); return len(left) == 0 })
 		for _, k := range written {
 			if got, err := w.nodes[2].store.Get(k); err != nil || got.Object.IsZero() {
 				t.Errorf("n2 lacks %s after it was filled (%v)", k.Key, err)
@@ -190,8 +193,8 @@ func TestAPartitionThatIsNotReadyIsFilledOnceItIs(t *testing.T) {
 		c.joiner.store.with(late, func(p *memPart) { p.unready = true })
 		c.know(2, c.both(), 0, 1, 2, 3, 4)
 		c.start()
-		c.until(10*time.Minute, "the others are filled", func() bool { return slices.Equal(c.filling(c.joiner), []int{late}) })
+		poll.Eventually(c.t, 10*time.Minute, "the others are filled", func() bool { return slices.Equal(c.filling(c.joiner), []int{late}) })
 		c.joiner.store.with(late, func(p *memPart) { p.unready = false })
-		c.until(time.Minute, "filled", func() bool { return len(c.filling(c.joiner)) == 0 })
+		poll.Eventually(c.t, time.Minute, "filled", func() bool { return len(c.filling(c.joiner)) == 0 })
 	})
 }

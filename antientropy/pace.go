@@ -15,14 +15,23 @@ type pacer struct {
 	paid time.Time // when all that was spent is paid
 }
 
-// spend notes bytes that were moved.
-func (p *pacer) spend(bytes int) {
+// spend notes bytes that were moved. The time since from pays for them already.
+func (p *pacer) spend(bytes int, from time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if now := time.Now(); p.paid.Before(now) {
-		p.paid = now
+	if p.paid.Before(from) {
+		p.paid = from
 	}
 	p.paid = p.paid.Add(time.Duration(float64(bytes) / float64(p.perSecond) * float64(time.Second)))
+}
+
+// charge spends the bytes of a message. Without clients, the time that the message took counts, so that exchanges reach their rate.
+// With clients, the whole cost is a rest after the message.
+func (s *Syncer) charge(bytes int, began time.Time) {
+	if !s.courtesy.quiet.Load() {
+		began = time.Now()
+	}
+	s.pace.spend(bytes, began)
 }
 
 // debt is how long it takes until all is paid.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/replica"
 
@@ -112,7 +113,8 @@ func fetchWhole(ctx context.Context, epoch uint64, k replica.Key, call func(ctx 
 func (x *exchange) fetchLarge(ctx context.Context, k replica.Key) (found, bool) {
 	f, err := fetchWhole(ctx, x.epoch(), k, x.call)
 	if err != nil {
-		x.s.log.Warn("a large object is not fetched yet", "op", "exchange", "partition", k.Partition, "key", k.Key, "peer", x.peer, "err", err)
+		x.s.log.Warn("cannot fetch a large value from a peer, so this copy stays behind until the next exchange; "+
+			"if this repeats, check the peer", "op", "exchange", "partition", k.Partition, "key", k.Key, "peer", x.peer, "err", err)
 	}
 	return f, err == nil && f.state == foundObject
 }
@@ -157,7 +159,7 @@ func (s *Syncer) servePart(ctx context.Context, from ring.NodeID, body []byte) (
 		reply.object = cut(got.Object, m.first, s.opt.MaxObject/3)
 	}
 	b := reply.encode()
-	s.pace.spend(len(body) + len(b))
+	s.pace.spend(len(body)+len(b), time.Now())
 	return b, nil
 }
 

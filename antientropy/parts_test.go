@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/vclock"
@@ -22,7 +23,7 @@ func TestSiblingsThatAreTooLargeTogetherFillAMember(t *testing.T) {
 		c.adopt(c.joiner, c.moved)
 		c.know(2, c.both(), 0, 1, 2, 3, 4)
 		c.start()
-		c.until(10*time.Minute, "whole", func() bool { _, left := c.joiner.s.Unfilled(); return len(left) == 0 })
+		poll.Eventually(c.t, 10*time.Minute, "whole", func() bool { _, left := c.joiner.s.Unfilled(); return len(left) == 0 })
 		if got, err := c.joiner.store.Get(k); err != nil || len(got.Object.Siblings) != 3 {
 			t.Errorf("%d siblings, %v", len(got.Object.Siblings), err)
 		}
@@ -33,7 +34,7 @@ func TestSiblingsThatAreTooLargeTogetherFillAMember(t *testing.T) {
 // lost message nor a write between two parts takes a value away.
 func TestPartsAreStoredTogether(t *testing.T) {
 	for name, between := range map[string]func(w *world, k replica.Key) fault{
-		"a message is lost": func(*world, replica.Key) fault { return fault{lost: true} },
+		"a message is lost": func(*world, replica.Key) fault { return fault{Lost: true} },
 		"the object changes": func(w *world, k replica.Key) fault {
 			w.nodes[1].store.write(k, "newer", true, false)
 			return fault{}
@@ -83,7 +84,7 @@ func TestALargeObjectOfAnEarlierReleaseIsLeft(t *testing.T) {
 		w := newWorld(t, worldOptions{nodes: 2, partitions: 1, n: 2, idle: true, opt: Options{MaxObject: 1 << 20}})
 		w.nodes[1].store.write(w.key(1), strings.Repeat("x", 2<<20), true, false)
 		w.nodes[1].store.write(w.key(2), "v", true, false)
-		w.setFault(func(_, _ int, endpoint string) fault { return fault{lost: endpoint == EndpointPart} })
+		w.setFault(func(_, _ int, endpoint string) fault { return fault{Lost: endpoint == EndpointPart} })
 		if x, err := w.once(0, 1); err != nil || x.moved.Left != 1 || x.moved.Received != 1 {
 			t.Fatalf("%+v %v", x.moved, err)
 		}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -54,7 +55,7 @@ func TestDamageIsMendedByTheOwnersThatAreRead(t *testing.T) {
 					t.Error("it counts, and lacks a write")
 				}
 				w.setDown(gainer, false)
-				w.until(time.Minute, "it counts", counts)
+				poll.Eventually(w.t, time.Minute, "it counts", counts)
 				if got, _ := lossy.store.Get(k); !slices.ContainsFunc(got.Object.Siblings, func(s vclock.Sibling) bool { return string(s.Value) == "v" }) {
 					t.Error("it lacks the write")
 				}

@@ -99,6 +99,7 @@ func (s *Syncer) Repair(f Filter) (Progress, error) {
 			q.todo = append(q.todo, &repairPart{id: p, done: make(map[ring.NodeID]bool), tries: make(map[ring.NodeID]int)})
 		}
 		q.progress = Progress{State: RepairRunning, Filter: f, Started: time.Now(), Total: len(ps)}
+		s.deps.Repairs(q.progress)
 		q.wake <- struct{}{} // has room: the loop has taken that of the repair before
 	}
 	q.mu.Unlock()
@@ -169,6 +170,7 @@ func (s *Syncer) repairRound() (left bool) {
 	q.todo = rest
 	if len(rest) == 0 {
 		q.progress.State, q.progress.Finished = RepairDone, time.Now()
+		s.deps.Repairs(q.progress)
 	}
 	return len(rest) > 0
 }

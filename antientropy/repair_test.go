@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 )
 
@@ -33,7 +34,7 @@ func TestRepairTrustsNoSums(t *testing.T) {
 		if p, err := w.nodes[0].s.Repair(Filter{}); err != nil || p.State != RepairRunning || p.Total != 8 {
 			t.Fatalf("%+v %v", p, err)
 		}
-		w.until(time.Minute, "done", func() bool { return w.nodes[0].s.RepairProgress().State == RepairDone })
+		poll.Eventually(w.t, time.Minute, "done", func() bool { return w.nodes[0].s.RepairProgress().State == RepairDone })
 		p := w.nodes[0].s.RepairProgress()
 		if p.Done != 8 || p.Moved.Compared < 800 || p.Moved.Received == 0 || p.Finished.IsZero() || p.Corrected != 1 || p.Unrepaired != 0 {
 			t.Errorf("%+v", p)
@@ -43,7 +44,7 @@ func TestRepairTrustsNoSums(t *testing.T) {
 				t.Errorf("node %d still lacks the key", n.index)
 			}
 		}
-		w.until(time.Minute, "healed", func() bool {
+		poll.Eventually(w.t, time.Minute, "healed", func() bool {
 			c, _ := w.nodes[0].store.Get(bad)
 			return !c.Corrupt && !c.Incomplete
 		})
@@ -76,7 +77,7 @@ func TestRepairResumes(t *testing.T) {
 		if p, err := s.Repair(Filter{}); err != nil || p.State != RepairRunning || p.Moved.Received != 200 {
 			t.Fatalf("%+v, %v", p, err)
 		}
-		w.until(time.Minute, "done", func() bool { return s.RepairProgress().State == RepairDone })
+		poll.Eventually(w.t, time.Minute, "done", func() bool { return s.RepairProgress().State == RepairDone })
 		for _, c := range w.takeCalls() {
 			if c.from == 0 && c.to == 1 {
 				t.Fatalf("node 1 was done and is asked again: %+v", c)
@@ -107,7 +108,7 @@ func TestRepairOfOnePartition(t *testing.T) {
 		if _, err := s.Repair(Filter{Partitions: []int{mine}}); err != nil {
 			t.Fatal(err)
 		}
-		w.until(time.Minute, "done", func() bool { return s.RepairProgress().State == RepairDone })
+		poll.Eventually(w.t, time.Minute, "done", func() bool { return s.RepairProgress().State == RepairDone })
 		for p := range w.ring.Partitions() {
 			hs := w.holders(p)
 			if p == mine || len(hs[0].store.contents(p)) == 0 {
@@ -133,7 +134,7 @@ func TestRepairGivesUpOnKeysThatStay(t *testing.T) {
 		if _, err := w.nodes[0].s.Repair(Filter{}); err != nil {
 			t.Fatal(err)
 		}
-		w.until(time.Minute, "done", func() bool { return w.nodes[0].s.RepairProgress().State == RepairDone })
+		poll.Eventually(w.t, time.Minute, "done", func() bool { return w.nodes[0].s.RepairProgress().State == RepairDone })
 		if p := w.nodes[0].s.RepairProgress(); p.Unrepaired != 1 || p.Done != 1 {
 			t.Errorf("%+v", p)
 		}

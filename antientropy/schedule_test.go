@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/ring"
@@ -60,10 +61,10 @@ func TestPeerDiesMidExchange(t *testing.T) {
 			if endpoint == EndpointObjects {
 				pushes++
 			}
-			return fault{lost: pushes > 3}
+			return fault{Lost: pushes > 3}
 		})
 		w.start()
-		w.until(time.Minute, "the peer takes something", func() bool { return len(w.nodes[1].store.keys()) > 0 })
+		poll.Eventually(w.t, time.Minute, "the peer takes something", func() bool { return len(w.nodes[1].store.keys()) > 0 })
 		w.setDown(w.nodes[1], true)
 		time.Sleep(30 * time.Second)
 		w.takeCalls()
@@ -100,8 +101,8 @@ func TestWipedReplicaIsRefilled(t *testing.T) {
 		if got := len(n.store.keys()); got != len(old) {
 			t.Errorf("%d keys, want %d", got, len(old))
 		}
-		w.until(time.Minute, "marks are cleared", func() bool { return n.marked() == 0 })
-		w.until(10*time.Second, "the status shows it", func() bool { return n.s.Status().Marked == 0 })
+		poll.Eventually(w.t, time.Minute, "marks are cleared", func() bool { return n.marked() == 0 })
+		poll.Eventually(w.t, 10*time.Second, "the status shows it", func() bool { return n.s.Status().Marked == 0 })
 	})
 }
 
@@ -248,7 +249,7 @@ func TestAllDamagedRecover(t *testing.T) {
 		}
 		w.start()
 		w.settle(time.Minute)
-		w.until(time.Minute, "marks are cleared", func() bool {
+		poll.Eventually(w.t, time.Minute, "marks are cleared", func() bool {
 			sum := 0
 			for _, n := range w.nodes {
 				sum += n.marked()
@@ -264,7 +265,7 @@ func TestOnlyPrimaryClearsItsMark(t *testing.T) {
 		w := newWorld(t, worldOptions{nodes: 1, partitions: 2, n: 1, idle: true})
 		w.nodes[0].store.setMark(0, replica.MarkDamaged)
 		w.start()
-		w.until(10*time.Second, "cleared", func() bool { return !w.isMarked() })
+		poll.Eventually(w.t, 10*time.Second, "cleared", func() bool { return !w.isMarked() })
 	})
 }
 
@@ -275,7 +276,7 @@ func TestMarksAndKicksHasten(t *testing.T) {
 		time.Sleep(time.Minute) // the first exchanges, when peers are found alive
 		w.takeCalls()
 		w.nodes[0].store.setMark(0, replica.MarkBehind)
-		w.until(15*time.Second, "cleared", func() bool { return !w.isMarked() })
+		poll.Eventually(w.t, 15*time.Second, "cleared", func() bool { return !w.isMarked() })
 		w.takeCalls()
 		for range 100 {
 			w.nodes[2].s.Kick(w.nodes[1].id)
@@ -293,7 +294,7 @@ func TestKickDuringAnExchange(t *testing.T) {
 		w := newWorld(t, worldOptions{nodes: 2, partitions: 1, n: 2, opt: Options{Interval: time.Hour}})
 		time.Sleep(time.Minute)
 		w.takeCalls()
-		w.setFault(func(int, int, string) fault { return fault{delay: 5 * time.Second} })
+		w.setFault(func(int, int, string) fault { return fault{Delay: 5 * time.Second} })
 		s := w.nodes[0].s
 		s.Kick(w.nodes[1].id)
 		time.Sleep(2 * time.Second)
@@ -312,7 +313,7 @@ func TestExchangesDoNotCross(t *testing.T) {
 		for i := range 2000 {
 			w.nodes[i%2].store.write(w.key(i), strings.Repeat("x", 1000), false, false)
 		}
-		w.setFault(func(int, int, string) fault { return fault{delay: 500 * time.Millisecond} })
+		w.setFault(func(int, int, string) fault { return fault{Delay: 500 * time.Millisecond} })
 		w.start()
 		w.settle(time.Minute)
 		time.Sleep(time.Minute)
@@ -386,7 +387,7 @@ func TestFewExchangesAtOnce(t *testing.T) {
 				pairs[[2]int{from, to}]--
 				nodes[from]--
 			})
-			return fault{delay: 20 * time.Millisecond}
+			return fault{Delay: 20 * time.Millisecond}
 		})
 		w.start()
 		for _, n := range w.nodes {
@@ -410,7 +411,7 @@ func TestTurns(t *testing.T) {
 		for i := range 640 {
 			w.nodes[0].store.write(w.key(i), "v", false, false)
 		}
-		w.setFault(func(int, int, string) fault { return fault{delay: 400 * time.Millisecond} })
+		w.setFault(func(int, int, string) fault { return fault{Delay: 400 * time.Millisecond} })
 		if x, err := w.once(0, 1); err != errTurnOver || resultOf(x, err) != resultPartial || x.moved.Sent == 0 {
 			t.Fatal(err)
 		}
@@ -423,7 +424,7 @@ func TestTurns(t *testing.T) {
 func TestBusyPartitionsStarveNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, worldOptions{nodes: 2, partitions: 16, n: 2, idle: true, opt: Options{Turn: time.Second}})
-		w.setFault(func(int, int, string) fault { return fault{delay: 400 * time.Millisecond} })
+		w.setFault(func(int, int, string) fault { return fault{Delay: 400 * time.Millisecond} })
 		var busy, quiet []replica.Key
 		for i := range 400 {
 			if k := w.key(i); k.Partition < chunkPartitions {
@@ -436,7 +437,7 @@ func TestBusyPartitionsStarveNobody(t *testing.T) {
 			w.nodes[0].store.write(k, "v", false, false)
 		}
 		w.start()
-		w.until(5*time.Minute, "the quiet partitions are the same", func() bool {
+		poll.Eventually(w.t, 5*time.Minute, "the quiet partitions are the same", func() bool {
 			for _, k := range busy {
 				w.nodes[0].store.write(k, "v", true, false)
 			}
@@ -494,7 +495,7 @@ func TestCloseMidExchange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, worldOptions{nodes: 2, partitions: 1, n: 2, idle: true})
 		w.nodes[0].store.write(w.key(1), "v", false, false)
-		w.setFault(func(int, int, string) fault { return fault{lost: true} })
+		w.setFault(func(int, int, string) fault { return fault{Lost: true} })
 		w.start()
 		time.Sleep(3 * time.Second)
 		began := time.Now()
@@ -548,7 +549,7 @@ func TestANodeThatComesBackIsBehind(t *testing.T) {
 			t.Errorf("before the start: %s", got)
 		}
 		w.start()
-		w.until(time.Minute, "all were compared", func() bool { return behind(0)+behind(1)+behind(2) == "[][][]" })
+		poll.Eventually(w.t, time.Minute, "all were compared", func() bool { return behind(0)+behind(1)+behind(2) == "[][][]" })
 		w.setDown(w.nodes[2], true)
 		time.Sleep(time.Minute)
 		if got := behind(0); got != "[]" {
@@ -557,7 +558,7 @@ func TestANodeThatComesBackIsBehind(t *testing.T) {
 		for i := range 100 {
 			w.nodes[0].store.write(w.key(i), "v", false, false)
 		}
-		w.setFault(func(from, to int, _ string) fault { return fault{lost: from == 2 || to == 2} })
+		w.setFault(func(from, to int, _ string) fault { return fault{Lost: from == 2 || to == 2} })
 		w.setDown(w.nodes[2], false)
 		for range 60 {
 			if got := behind(0); got != back {
@@ -566,7 +567,7 @@ func TestANodeThatComesBackIsBehind(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		w.setFault(nil)
-		w.until(time.Minute, "it was compared", func() bool { return behind(0) == "[]" })
+		poll.Eventually(w.t, time.Minute, "it was compared", func() bool { return behind(0) == "[]" })
 		if d := w.difference(); d != "" {
 			t.Errorf("it is behind no more, and yet %s", d)
 		}

@@ -35,6 +35,8 @@ type ScrubStatus struct {
 	Partition   int   // the last one
 	Partitions  int64 // recounted since the start
 	Differences int64 // leaf sums corrected since the start
+	// Checked is when the last complete pass began: all that is older has been read since. Before that, it is the first start.
+	Checked time.Time
 }
 
 // Status returns what the Syncer does and did.

@@ -58,8 +58,9 @@ func New(deps Deps, opt Options) (*Syncer, error) {
 		places: make(map[string]chan struct{}), wake: make(chan struct{}, 1),
 		seenMarks: make(map[int]uint64), peers: make(map[ring.NodeID]*peerState), recounted: make(map[int]time.Time),
 	}
+	s.scrub.Checked = s.began
 	if deps.Registry != nil {
-		deps.Registry.MustRegister(lagCollector{s})
+		deps.Registry.MustRegister(lagCollector{s}, scrubAgeMetric(s.scrubAge))
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil
@@ -88,8 +89,9 @@ func (s *Syncer) call(ctx context.Context, peer ring.NodeID, endpoint string, bo
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.opt.CallTimeout)
 	defer cancel()
+	began := time.Now()
 	reply, err := s.deps.Peers.Call(ctx, peer, endpoint, body)
-	s.pace.spend(len(body) + len(reply))
+	s.charge(len(body)+len(reply), began)
 	s.metrics.bytes.WithLabelValues("out").Add(float64(len(body)))
 	s.metrics.bytes.WithLabelValues("in").Add(float64(len(reply)))
 	return reply, err
@@ -182,8 +184,7 @@ func (s *Syncer) countAgain(ctx context.Context, p int, cause string) (int, erro
 	}
 	n, err := s.deps.Local.Recount(ctx, p)
 	if err == nil {
-		s.metrics.recounts.WithLabelValues(cause).Inc()
-		s.metrics.differences.WithLabelValues(cause).Add(float64(n))
+		s.metrics.recounted(cause, n)
 	}
 	return n, err
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -34,7 +35,7 @@ func TestARecordThatIsDamagedLaterHoldsUpTheChange(t *testing.T) {
 
 		stays.damage(k)
 		stays.s.Heal(k)
-		c.setFault(func(int, int, string) fault { return fault{lost: true} })
+		c.setFault(func(int, int, string) fault { return fault{Lost: true} })
 		stays.s.healOne(t.Context(), stays.Epochs(), k, map[ring.NodeID]bool{})
 		c.setFault(nil)
 		stays.store.with(later.Partition, func(p *memPart) { p.unready = false })
@@ -45,7 +46,7 @@ func TestARecordThatIsDamagedLaterHoldsUpTheChange(t *testing.T) {
 			t.Fatal("the node has everything, it says, while a damaged record waits to be healed")
 		}
 		c.start()
-		c.until(time.Minute, "whole", func() bool { _, left := stays.s.Unfilled(); return len(left) == 0 })
+		poll.Eventually(c.t, time.Minute, "whole", func() bool { _, left := stays.s.Unfilled(); return len(left) == 0 })
 	})
 }
 
@@ -86,7 +87,7 @@ func TestAPartitionIsNotWholeWithMoreDamageThanTheQueueHolds(t *testing.T) {
 		}
 		check()
 		c.start()
-		c.until(5*time.Minute, "whole", func() bool { _, left := stays.s.Unfilled(); return len(left) == 0 })
+		poll.Eventually(c.t, 5*time.Minute, "whole", func() bool { _, left := stays.s.Unfilled(); return len(left) == 0 })
 		check()
 	})
 }

@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/peernet"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -23,13 +24,13 @@ type world struct {
 	t     testing.TB
 	ring  *ring.Ring
 	nodes []*testNode
+	net   *peernet.Network
 
 	mu    sync.Mutex
 	alone map[*ring.Ring]*ring.Epochs // a ring as the only one that lives
 	down  map[ring.NodeID]bool        // answers nobody and is known to be down
 	fault func(from, to int, endpoint string) fault
 	calls []callRecord
-	busy  sync.WaitGroup // calls on their way, also those that nobody waits for
 }
 
 type callRecord struct {
@@ -37,15 +38,9 @@ type callRecord struct {
 	endpoint string
 	out, in  int // bytes
 	failed   bool
-	at       time.Time
 }
 
-// fault is what happens to one call. The zero value lets it through.
-type fault struct {
-	lost, lostReply, twice bool
-	delay                  time.Duration // before the handler
-	late                   time.Duration // the request arrives once more, after this time
-}
+type fault = peernet.Fault
 
 type testNode struct {
 	w        *world
@@ -55,6 +50,8 @@ type testNode struct {
 	load     fakeLoad
 	progress atomic.Int64 // exchanges while members changed
 	s        *Syncer
+	state    memState
+	old      atomic.Bool // it does not serve EndpointDiff
 
 	epochs *ring.Epochs         // under world.mu; nil: the world's ring alone
 	hints  []replica.HintTarget // under world.mu
@@ -77,6 +74,7 @@ func newWorld(t testing.TB, o worldOptions) *world {
 		o.n = 3
 	}
 	w := &world{t: t, down: map[ring.NodeID]bool{}, alone: map[*ring.Ring]*ring.Epochs{}}
+	w.net = peernet.New(peernet.Options{Handler: w.handler, Fault: w.faultOf, Ended: w.record})
 	l := ring.Layout{Epoch: 1, Cluster: "test", ClusterID: [16]byte{7}, Partitions: o.partitions, N: o.n, Strong: o.strong}
 	for i := range o.nodes {
 		id := ring.NodeID{byte(i + 1)}
@@ -113,14 +111,15 @@ func (w *world) close() {
 	for _, n := range w.nodes {
 		n.s.Close()
 	}
-	w.busy.Wait()
+	w.net.Close()
 }
 
 // boot makes the node's Syncer, as at a start.
 func (n *testNode) boot(seed uint64, o Options) {
 	s, err := New(Deps{
-		Self: n.id, Local: n.store, Peers: n, View: n, Rand: rand.New(rand.NewPCG(1, seed)), CatchUp: n.store.catchUp, Load: n.load.now,
-		Progress: func() { n.progress.Add(1) }, Hints: n.hintTargets,
+		Self: n.id, Local: n.store, Peers: n.w.net.Caller(n.id), View: n, Rand: rand.New(rand.NewPCG(1, seed)),
+		CatchUp: n.store.catchUp, Load: n.load.now, Progress: func() { n.progress.Add(1) }, Hints: n.hintTargets,
+		State: &n.state, CanDiff: func(id ring.NodeID) bool { return !n.w.node(id).old.Load() },
 	}, o)
 	if err != nil {
 		n.w.t.Fatal(err)
@@ -218,79 +217,28 @@ func (w *world) takeCalls() []callRecord {
 	return calls
 }
 
-// remoteError is a handler's error as it arrives at the caller.
-type remoteError struct {
-	text string
-	code uint16
+func (w *world) node(id ring.NodeID) *testNode { return w.nodes[id[0]-1] }
+
+func (w *world) handler(c peernet.Call) peer.Handler {
+	return w.node(c.To).syncer().Handlers()[c.Endpoint]
 }
 
-func (e *remoteError) Error() string { return e.text }
-func (e *remoteError) Code() uint16  { return e.code }
-
-func (n *testNode) Call(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error) {
-	w, target := n.w, n.w.nodes[to[0]-1]
+func (w *world) faultOf(c peernet.Call) (f fault) {
 	w.mu.Lock()
-	var f fault
+	defer w.mu.Unlock()
 	if w.fault != nil {
-		f = w.fault(n.index, target.index, endpoint)
+		f = w.fault(w.node(c.From).index, w.node(c.To).index, c.Endpoint)
 	}
-	down := w.down[to] || w.down[n.id]
-	w.mu.Unlock()
-	rec := callRecord{from: n.index, to: target.index, endpoint: endpoint, out: len(body), at: time.Now()}
-	reply, err := n.deliver(ctx, target, call{endpoint, slices.Clone(body), f, down})
-	rec.in, rec.failed = len(reply), err != nil
+	f.Lost = f.Lost || w.down[c.From] || w.down[c.To]
+	f.Delay += time.Millisecond
+	f.CancelLost = true
+	return f
+}
+
+func (w *world) record(c peernet.Call, answer []byte, err error) {
 	w.mu.Lock()
-	w.calls = append(w.calls, rec)
-	w.mu.Unlock()
-	return reply, err
-}
-
-type call struct {
-	endpoint string
-	body     []byte
-	fault    fault
-	down     bool
-}
-
-func (n *testNode) deliver(ctx context.Context, target *testNode, c call) ([]byte, error) {
-	if c.down || c.fault.lost {
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}
-	handler := target.syncer().Handlers()[c.endpoint]
-	type reply struct {
-		b   []byte
-		err error
-	}
-	done := make(chan reply, 1)
-	deadline, _ := ctx.Deadline()
-	server, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
-	n.w.busy.Go(func() {
-		defer cancel()
-		time.Sleep(c.fault.delay + time.Millisecond)
-		b, err := handler(server, n.id, slices.Clone(c.body))
-		if c.fault.twice {
-			_, _ = handler(server, n.id, slices.Clone(c.body))
-		}
-		done <- reply{b, err}
-		if c.fault.late > 0 {
-			time.Sleep(c.fault.late)
-			_, _ = handler(context.WithoutCancel(server), n.id, slices.Clone(c.body))
-		}
-	})
-	select {
-	case r := <-done:
-		if c.fault.lostReply {
-			<-ctx.Done()
-			return nil, ctx.Err()
-		}
-		if e := (*peer.Error)(nil); errors.As(r.err, &e) {
-			return nil, &remoteError{r.err.Error(), e.Code()}
-		}
-		return r.b, r.err
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
+	defer w.mu.Unlock()
+	w.calls = append(w.calls, callRecord{w.node(c.From).index, w.node(c.To).index, c.Endpoint, len(c.Body), len(answer), err != nil})
 }
 
 func (w *world) key(i int) replica.Key {
@@ -345,25 +293,12 @@ func (w *world) difference() string {
 // settle waits until all replicas are the same, for a time at most.
 func (w *world) settle(within time.Duration) {
 	w.t.Helper()
-	for end := time.Now().Add(within); ; time.Sleep(time.Second) {
-		d := w.difference()
-		if d == "" {
-			return
+	poll.Eventually(w.t, within, "all replicas are the same", func() error {
+		if d := w.difference(); d != "" {
+			return errors.New(d)
 		}
-		if time.Now().After(end) {
-			w.t.Fatalf("not the same after %v: %s", within, d)
-		}
-	}
-}
-
-// until waits until a condition holds, for a time at most.
-func (w *world) until(within time.Duration, what string, ok func() bool) {
-	w.t.Helper()
-	for end := time.Now().Add(within); !ok(); time.Sleep(time.Second) {
-		if time.Now().After(end) {
-			w.t.Fatalf("not after %v: %s", within, what)
-		}
-	}
+		return nil
+	})
 }
 
 // once runs one exchange of node a with node b.

@@ -108,6 +108,8 @@ func TestBatchBadLines(t *testing.T) {
 		`{"op":"put","bucket":"b","key":"k","value":"*","encoding":"base64"}`, `{"op":"put","bucket":"b","key":"k","value":"v","encoding":"hex"}`,
 		`{"op":"put","bucket":"b","key":"k","value":"v","context":"x"}`, `{"op":"delete","bucket":"b","key":"k","value":"v"}`,
 		`{"op":"put","bucket":"b","key":"k","value":"v","idempotency_key":""}`,
+		`{"op":"put","bucket":"b","key":"k","value":"v","if_none_match":"\"1\""}`,
+		`{"op":"delete","bucket":"b","key":"k","if_none_match":"*"}`,
 		"{\"op\":\"put\",\"bucket\":\"b\",\"key\":\"k\",\"value\":\"\xff\"}",
 		`{"op":"put","bucket":"b","key":"k","value":"\ud800"}`, `{"op":"put","bucket":"b","key":"k","value":"x\udc00\ud800"}`,
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/api/server"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // discard is an answer that nobody reads.
@@ -111,9 +112,7 @@ func BenchmarkConnection(b *testing.B) {
 // What a request may allocate in the handler, the fakes' part included. It does not depend on the machine. A new
 // figure that is lower belongs here; a higher one needs a reason.
 func TestAllocationsOfARequest(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the race detector, which runs with -short, allocates")
-	}
+	tier.SkipRace(t, "the detector allocates")
 	do := operations(t)
 	for name, most := range map[string]float64{"get": 44, "put": 48} {
 		if got := testing.AllocsPerRun(500, do[name]); got > most {
@@ -158,9 +157,7 @@ func BenchmarkPermit(b *testing.B) {
 }
 
 func TestAllocationsOfAPermit(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the race detector, which runs with -short, allocates")
-	}
+	tier.SkipRace(t, "the detector allocates")
 	do := permits(t)
 	for name, most := range map[string]float64{"open": 0, "token": 2} {
 		if got := testing.AllocsPerRun(500, do[name]); got > most {

@@ -13,6 +13,7 @@ import (
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/crdt"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -31,7 +32,7 @@ func (k *replicaKV) Change(ctx context.Context, req coordinator.ChangeRequest) (
 		return coordinator.PutResult{}, err
 	}
 	k.records[id] = minted.Record
-	res := coordinator.PutResult{Coordinator: apitest.Other, Acks: ofThree(req.W), N: 3, Late: 3 - ofThree(req.W), Repeated: minted.Existing, Object: minted.Record.Clone()}
+	res := coordinator.PutResult{Coordinator: apitest.Other, Acks: quorum.Count(req.W, 3), N: 3, Late: 3 - quorum.Count(req.W, 3), Repeated: minted.Existing, Object: minted.Record.Clone()}
 	for i := range res.Object.Siblings {
 		if !req.ReturnBody {
 			res.Object.Siblings[i].Value = nil
@@ -193,7 +194,7 @@ func TestBadChangesAreRefused(t *testing.T) {
 		{"PUT /kv/counter/k", "five", "", 400, "request", "whole number"},
 		{"POST /kv/set/k", "", "", 400, "request", "JSON"},
 		{"POST /kv/set/k", `{"add":[1]}`, "", 400, "request", "strings"},
-		{"POST /kv/set/k", `{"add":["` + strings.Repeat("x", 300<<10) + `"]}`, "", 413, "too-large", "at most 262144"},
+		{"POST /kv/set/k", `{"add":["` + strings.Repeat("x", 300<<10) + `"]}`, "", 413, "too-large", "307204 bytes of JSON"},
 		{"POST /kv/set/plain", `{"add":["a"]}`, "", 409, "wrong-type", "PUT"},
 		{"DELETE /kv/set/plain", "", headerContext + ": " + context, 400, "context", "no context"},
 		{"PATCH /kv/document/k", `{"a":`, "", 400, "request", "JSON"},

@@ -19,7 +19,7 @@ func TestErrorsNameTheCure(t *testing.T) {
 		{"GET", "/demo/colour", "", "/kv/{bucket}/{key}"},
 		{"GET", "/kv//k", "", "/kv/{bucket}/{key}"},
 		{"GET", "/kv/demo/", "", "GET /kv/{bucket}"},
-		{"PUT", "/kv/demo", "v", "use GET, HEAD, POST"},
+		{"PUT", "/kv/demo", "v", "use DELETE, GET, HEAD, POST"},
 		{"GET", "/kv/demo?prefix=100%", "", "%25"},
 		{"GET", "/kv/demo?prefix=a;b", "", "%3B"},
 		{"PUT", "/buckets/b", "ttl=24h", `{"ttl":"24h"}`},

@@ -8,8 +8,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/api/apitest"
-	"github.com/dunlindb/dunlin/coordinator"
-	"github.com/dunlindb/dunlin/internal/strong"
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -106,7 +105,8 @@ func TestQuorumParameterForStrangers(t *testing.T) {
 func TestCutOffNodeClosesConnections(t *testing.T) {
 	const line = `{"op":"get","bucket":"b","key":"k"}`
 	for _, failure := range []error{
-		&coordinator.QuorumError{Kind: coordinator.Unavailable}, &coordinator.QuorumError{Kind: coordinator.NotReady}, &strong.Error{}, context.DeadlineExceeded,
+		&peer.QuorumError{Cause: peer.CauseUnavailable}, &peer.QuorumError{Cause: peer.CauseNotReady},
+		&peer.QuorumError{Strong: true}, context.DeadlineExceeded,
 	} {
 		for _, c := range []struct {
 			members string

@@ -9,8 +9,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/quorum"
 )
 
 const (
@@ -22,13 +23,13 @@ const (
 // every region, and deletes them in every region.
 func dropQuery(t target, timeout time.Duration) web.Query {
 	r := "quorum"
-	if meets := t.meetingAll(); meets.Word != coordinator.Quorum && !t.Strong {
+	if meets := t.MeetingAll(); meets.Level != quorum.Majority && !t.Strong {
 		r = strconv.Itoa(meets.Count)
 	}
 	return web.Query{{Name: "r", Value: r}, {Name: "w", Value: "each"}, {Name: "timeout", Value: timeout.String()}}
 }
 
-// droppedJSON is the answer to a DELETE of a bucket.
+// droppedJSON is the answer to a DELETE of a bucket, or of a range.
 type droppedJSON struct {
 	Deleted      int      `json:"deleted"`
 	Next         string   `json:"next,omitempty"` // the after of the request that deletes the rest
@@ -36,8 +37,15 @@ type droppedJSON struct {
 	Missing      []string `json:"missing,omitempty"` // live members that have not confirmed the reset of the properties
 }
 
-// dropBucket deletes the keys of a bucket one by one, so that their tombstones keep a returning replica from reviving them.
-// It begins no further page after half of the timeout, and answers 202 then. The properties go last: the deletes need them.
+// status is 202 while keys are left.
+func (d droppedJSON) status() int {
+	if d.Next != "" {
+		return http.StatusAccepted
+	}
+	return http.StatusOK
+}
+
+// dropBucket deletes all keys of a bucket. The properties go last: the deletes need them.
 func (a *api) dropBucket(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
 	l, p := a.listingOf(w, r, q)
 	if p != nil {
@@ -56,30 +64,40 @@ func (a *api) dropBucket(w http.ResponseWriter, r *http.Request, q web.Query) *w
 	if p != nil {
 		return p
 	}
-	l.ReadOptions, l.Limit = c.ReadOptions, dropPage
-	var doc droppedJSON
-	for stop := a.deps.Now().Add(l.Timeout / 2); ; {
-		page, p := a.dropPage(r, l, each)
-		if p != nil {
-			return p
-		}
-		doc.Deleted, l.After = doc.Deleted+len(page.Keys), page.Next
-		if page.Next == "" {
-			break
-		}
-		if !a.deps.Now().Before(stop) {
-			next := textOfKey(page.Next)
-			doc.Next, doc.NextEncoding = next.Key, next.KeyEncoding
-			return web.WriteJSON(w, http.StatusAccepted, doc)
-		}
+	l.ReadOptions = c.ReadOptions
+	doc, p := a.deleteListed(r, l, each)
+	if p != nil {
+		return p
 	}
-	if !keep {
+	if doc.Next == "" && !keep {
 		if doc.Missing, p = a.admin.ResetBucket(r, l.Bucket, l.Timeout); p != nil {
 			p.Detail = "the keys are deleted, but the properties stay: " + p.Detail
 			return p
 		}
 	}
-	return web.WriteJSON(w, http.StatusOK, doc)
+	return web.WriteJSON(w, doc.status(), doc)
+}
+
+// deleteListed deletes the keys of a listing one by one, with the parameters q. Their tombstones keep a returning replica from reviving
+// them. It begins no further page after half of the timeout.
+func (a *api) deleteListed(r *http.Request, l kv.Listing, q web.Query) (doc droppedJSON, p *web.Problem) {
+	l.Limit = dropPage
+	for stop := a.deps.Now().Add(l.Timeout / 2); ; {
+		page, p := a.dropPage(r, l, q)
+		if p != nil {
+			if doc.Deleted > 0 || p.Outcome == peer.Indeterminate {
+				p.Detail += "; other keys may be deleted, and the same request deletes the rest"
+				p.Outcome = peer.Indeterminate
+			}
+			return doc, p
+		}
+		doc.Deleted, l.After = doc.Deleted+len(page.Keys), page.Next
+		if page.Next == "" || !a.deps.Now().Before(stop) {
+			next := textOfKey(page.Next)
+			doc.Next, doc.NextEncoding = next.Key, next.KeyEncoding
+			return doc, nil
+		}
+	}
 }
 
 // dropPage lists one page of keys and deletes them.
@@ -88,7 +106,7 @@ func (a *api) dropPage(r *http.Request, l kv.Listing, q web.Query) (kv.Page, *we
 	defer cancel()
 	page, err := a.deps.KV.List(ctx, l)
 	if err != nil {
-		return page, a.failure(err, false)
+		return page, a.listFailure(l, err).NothingStored()
 	}
 	problems := make([]*web.Problem, len(page.Keys))
 	group, running := errgroup.WithContext(context.Background())
@@ -98,7 +116,7 @@ func (a *api) dropPage(r *http.Request, l kv.Listing, q web.Query) (kv.Page, *we
 			break
 		}
 		group.Go(func() error {
-			if problems[i] = a.operate(r, operation{op: "delete", bucket: l.Bucket, key: key}, q).Problem; problems[i] != nil {
+			if problems[i] = a.operate(r, &operation{op: "delete", bucket: l.Bucket, key: key}, q).Problem; problems[i] != nil {
 				return context.Canceled // begin no further delete
 			}
 			return nil
@@ -107,8 +125,7 @@ func (a *api) dropPage(r *http.Request, l kv.Listing, q web.Query) (kv.Page, *we
 	_ = group.Wait() // problems has the failures
 	for _, p := range problems {
 		if p != nil {
-			p.Detail += "; other keys may be deleted, and the same request deletes the rest"
-			p.Outcome = coordinator.Indeterminate
+			p.Outcome = peer.Indeterminate // the other deletes may have succeeded
 			return page, p
 		}
 	}

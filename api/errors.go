@@ -7,9 +7,9 @@ import (
 	"net/http"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/kv"
-	"github.com/dunlindb/dunlin/internal/strong"
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -36,26 +36,22 @@ var refusals = []struct {
 			"or delete the key with the bucket set to conflict=siblings"},
 }
 
-// failure turns an error of the coordinator into an answer.
+// failure turns an error of a read or a write into an answer.
 func (a *api) failure(err error, write bool) *web.Problem {
 	for _, r := range refusals {
 		if errors.Is(err, r.err) {
 			p := web.NewProblem(r.status, r.kind, err.Error()+"; "+r.advice)
 			p.Retryable = false
-			p.Outcome = coordinator.None
+			p.Outcome = peer.None
 			return p
 		}
 	}
-	if failed, ok := errors.AsType[*strong.Error](err); ok {
-		return a.strongFailure(failed, write)
-	}
-	var q *coordinator.QuorumError
-	if errors.As(err, &q) {
+	if q, ok := errors.AsType[*peer.QuorumError](err); ok {
 		return a.quorumFailure(q, write)
 	}
 	p := a.plainFailure(err)
 	if write {
-		p.Outcome = coordinator.Indeterminate
+		p.Outcome = peer.Indeterminate
 	}
 	return p
 }
@@ -70,6 +66,9 @@ func (a *api) writeFailure(err error) *web.Problem {
 	if p := cmp.Or(strongRefusal(err), changeRefusal(err)); p != nil {
 		return p.NothingStored()
 	}
+	if errors.Is(err, kv.ErrKeepTTL) {
+		return web.BadParameter("keepttl", err.Error()).NothingStored()
+	}
 	if errors.Is(err, kv.ErrSessionUnsure) {
 		return web.NewProblem(http.StatusServiceUnavailable, "quorum-unavailable", err.Error()).NothingStored()
 	}
@@ -83,7 +82,7 @@ func (a *api) writeFailure(err error) *web.Problem {
 
 func (a *api) plainFailure(err error) *web.Problem {
 	switch {
-	case errors.Is(err, coordinator.ErrCorrupt):
+	case errors.Is(err, replica.ErrCorrupt):
 		return web.NewProblem(http.StatusServiceUnavailable, "replica-corrupt", err.Error()+"; it heals from its peers")
 	case errors.Is(err, context.DeadlineExceeded):
 		return web.NewProblem(http.StatusGatewayTimeout, "timeout", "the request's time ran out; timeout gives it more, up to "+web.MaxTimeout.String())
@@ -92,44 +91,52 @@ func (a *api) plainFailure(err error) *web.Problem {
 		p.Gone = true
 		return p
 	}
-	a.log.Error("request failed", "err", err)
+	a.log.Error("a request failed on this node, and its client got 500; mend the cause in err", "err", err)
 	return web.NewProblem(http.StatusInternalServerError, "internal", err.Error())
 }
 
-func (a *api) quorumFailure(q *coordinator.QuorumError, write bool) *web.Problem {
-	var p *web.Problem
-	switch q.Kind {
-	case coordinator.Timeout:
-		p = web.NewProblem(http.StatusGatewayTimeout, "quorum-timeout", q.Error())
-	case coordinator.Full:
-		p = web.NewProblem(http.StatusInsufficientStorage, "disk-full", q.Error())
-	case coordinator.Overloaded:
-		p = web.NewProblem(http.StatusServiceUnavailable, "overloaded", q.Error())
-	case coordinator.NotReady:
-		p = web.NewProblem(http.StatusServiceUnavailable, "not-ready", q.Error())
-	case coordinator.Cancelled:
-		p = web.NewProblem(http.StatusServiceUnavailable, "cancelled", q.Error())
-		p.Gone = true
-	default:
-		p = web.NewProblem(http.StatusServiceUnavailable, "quorum-unavailable", q.Error())
+// causes are the answers to requests that reached no quorum. Any other cause is quorum-unavailable.
+var causes = map[peer.Cause]struct {
+	status int
+	kind   string
+}{
+	peer.CauseTimeout:    {http.StatusGatewayTimeout, "quorum-timeout"},
+	peer.CauseOverloaded: {http.StatusServiceUnavailable, "overloaded"},
+	peer.CauseFull:       {http.StatusInsufficientStorage, "disk-full"},
+	peer.CauseNotReady:   {http.StatusServiceUnavailable, "not-ready"},
+	peer.CauseCancelled:  {http.StatusServiceUnavailable, "cancelled"},
+	peer.CauseForgotten:  {http.StatusServiceUnavailable, "retry-forgotten"},
+}
+
+// quorumFailure turns the failure of a request, in any kind of bucket, into an answer.
+func (a *api) quorumFailure(q *peer.QuorumError, write bool) *web.Problem {
+	cause, known := causes[q.Cause]
+	if !known {
+		cause.status, cause.kind = http.StatusServiceUnavailable, "quorum-unavailable"
 	}
-	required, acked := q.Required, q.Acked
-	p.Parameter, p.Required, p.Acked = q.Parameter, &required, &acked
-	if q.N > 0 {
-		p.Acks = acks(acked, q.N)
-	}
-	for _, r := range q.Replicas {
-		name := r.Name
-		if name == "" {
-			name = a.nameOf(r.Node)
-		}
-		p.Replicas = append(p.Replicas, web.Replica{Node: name, Role: r.Role, Outcome: r.Outcome, Detail: r.Detail})
+	p := web.NewProblem(cause.status, cause.kind, q.Error())
+	p.Gone, p.Parameter = q.Cause == peer.CauseCancelled, q.Parameter
+	if q.Cause == peer.CauseForgotten {
+		p.Detail, p.Retryable, p.Outcome = q.Reason+"; read the key to see what it holds", false, peer.Indeterminate
+		return p
 	}
 	if write {
-		p.Outcome = q.Outcome
-		if p.Outcome == "" {
-			p.Outcome = coordinator.Indeterminate
+		p.Outcome = cmp.Or(q.Outcome, peer.Indeterminate)
+	}
+	if q.Strong && p.Outcome == peer.Indeterminate {
+		p.Detail += "; the write may take effect, once. To find out, send it again with the same Idempotency-Key and with since"
+	}
+	if q.N > 0 || !q.Strong { // other buckets answer with zeros if no replica was asked
+		p.Required, p.Acked = new(q.Required), new(q.Acked)
+	}
+	if q.N > 0 {
+		p.Acks = acks(q.Acked, q.N)
+	}
+	for _, r := range q.Replicas {
+		if r.Name == "" {
+			r.Name = a.nameOf(r.Node)
 		}
+		p.Replicas = append(p.Replicas, web.Replica{Node: r.Name, Role: r.Role, Outcome: r.Outcome, Detail: r.Detail})
 	}
 	return p
 }

@@ -9,20 +9,21 @@ import (
 
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
 func TestQuorumErrors(t *testing.T) {
 	w := newWorld(t, Options{})
-	for kind, want := range map[coordinator.Kind]int{
-		coordinator.Unavailable: 503, coordinator.Timeout: 504, coordinator.Overloaded: 503, coordinator.Full: 507,
-		coordinator.NotReady: 503, coordinator.Cancelled: 503, coordinator.Kind(99): 503,
+	for kind, want := range map[peer.Cause]int{
+		peer.CauseUnavailable: 503, peer.CauseTimeout: 504, peer.CauseOverloaded: 503, peer.CauseFull: 507,
+		peer.CauseNotReady: 503, peer.CauseCancelled: 503, peer.Cause(99): 503,
 	} {
-		w.kv.err = fmt.Errorf("wrapped: %w", &coordinator.QuorumError{
-			Kind: kind, Parameter: "w", Required: 2, Acked: 1, N: 3, Outcome: coordinator.Indeterminate, Reason: "two are down",
-			Replicas: []coordinator.ReplicaOutcome{
+		w.kv.err = fmt.Errorf("wrapped: %w", &peer.QuorumError{
+			Cause: kind, Parameter: "w", Required: 2, Acked: 1, N: 3, Outcome: peer.Indeterminate, Reason: "two are down",
+			Replicas: []peer.ReplicaOutcome{
 				{Node: apitest.Self, Role: "primary", Outcome: "fsynced"},
 				{Node: apitest.Other, Role: "primary", Outcome: "down", Detail: "refused"},
 				{Node: ring.NodeID{7}, Role: "fallback", Outcome: "timeout"},
@@ -68,7 +69,7 @@ func TestRefusedWrites(t *testing.T) {
 
 func TestOtherErrors(t *testing.T) {
 	w := newWorld(t, Options{})
-	for err, want := range map[error]int{coordinator.ErrCorrupt: 503, context.DeadlineExceeded: 504, apitest.ErrBroken: 500} {
+	for err, want := range map[error]int{replica.ErrCorrupt: 503, context.DeadlineExceeded: 504, apitest.ErrBroken: 500} {
 		w.kv.err = err
 		if p := problemOf(t, w.want(want, "PUT", "/kv/b/k", "v")); p.Outcome != "indeterminate" {
 			t.Errorf("%v: %+v", err, p)

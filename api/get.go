@@ -17,7 +17,7 @@ func (a *api) get(w http.ResponseWriter, r *http.Request, q web.Query) *web.Prob
 	if p != nil {
 		return p
 	}
-	if p := t.checkKind(w.Header(), q); p != nil {
+	if q, p = t.checkKind(w.Header(), q); p != nil {
 		return p
 	}
 	c, p := a.reading(q, t.Props, t.replicas)
@@ -29,7 +29,7 @@ func (a *api) get(w http.ResponseWriter, r *http.Request, q web.Query) *web.Prob
 	}
 	if c.chosen {
 		if !a.seesPrimaries(t) {
-			c.R = t.meetingAll()
+			c.R = t.MeetingAll()
 		}
 		w.Header().Set(headerR, strconv.Itoa(c.R.Count))
 	}

@@ -14,6 +14,8 @@ import (
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/quorum"
 )
 
 type pageDoc struct {
@@ -75,7 +77,7 @@ func TestList(t *testing.T) {
 		w.want(400, "GET", "/kv/b?"+bad, "")
 	}
 	w.want(200, "GET", "/kv/b?limit=10000&r=all", "")
-	if got := w.kv.lists[len(w.kv.lists)-1].R; got != coordinator.All {
+	if got := w.kv.lists[len(w.kv.lists)-1].R; got != quorum.All {
 		t.Errorf("listed with R=%d", got)
 	}
 	w.want(200, "GET", "/kv/b?pr=3&sloppy=false", "")
@@ -165,11 +167,11 @@ func TestListOutOfTime(t *testing.T) {
 type hangingKV struct{ *replicaKV }
 
 func (k hangingKV) List(ctx context.Context, req coordinator.ListRequest) (coordinator.ListPage, error) {
-	if ofThree(req.R) < 3 {
+	if quorum.Count(req.R, 3) < 3 {
 		return k.replicaKV.List(ctx, req)
 	}
 	<-ctx.Done()
-	return coordinator.ListPage{}, &coordinator.QuorumError{Kind: coordinator.Timeout, Parameter: "r", Required: 3, Acked: 2, N: 3}
+	return coordinator.ListPage{}, &peer.QuorumError{Cause: peer.CauseTimeout, Parameter: "r", Required: 3, Acked: 2, N: 3}
 }
 
 // A session's listing wishes to hear the replica that hangs, and does without it.

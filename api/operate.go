@@ -1,57 +1,89 @@
 package api
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/peer"
 )
 
 // operate does one operation of the batch r. It recovers from panics, since operations run outside of the handler's goroutine.
-func (a *api) operate(r *http.Request, o operation, q web.Query) (res resultJSON) {
+func (a *api) operate(r *http.Request, o *operation, q web.Query) (res resultJSON) {
 	defer func() {
 		if v := recover(); v != nil {
-			p := a.panicked("an operation of a batch panicked", v, "op", o.op)
-			p.Outcome = coordinator.Indeterminate
-			res = failed(p)
+			res = a.operationPanicked(v, o)
 		}
-		a.counted(o.op, res)
-		a.auditOperation(r, o, res.Status)
+		a.operated(r, o, res)
 	}()
-	if p := a.judge(r, o.needs(), o.bucket); p != nil {
-		return refused(p)
-	}
-	t, p := a.target(o.bucket, o.key)
-	if p != nil {
-		return refused(p)
-	}
-	if q, p = t.lineQuery(q); p != nil {
-		return refused(p)
-	}
 	if o.op == "get" {
-		if len(o.params) > 0 {
-			return failed(web.BadParameter(o.params[0].Name, "a get has no "+o.params[0].Name))
+		t, c, p := a.checkGet(r, o, q)
+		if p != nil {
+			return failed(p)
 		}
-		if o.value != nil {
-			return failed(web.BadParameter("value", "a get has no value"))
-		}
-		return a.operateGet(r.Context(), t, q)
+		return resultOfGet(a.read(r.Context(), t, c))
 	}
-	wr, p := a.writeOfOperation(o, t, q)
+	wr, p := a.checkWrite(r, o, q)
 	if p != nil {
 		return refused(p)
 	}
-	return a.operateWrite(r.Context(), wr)
+	return wr.result(a.write(r.Context(), wr))
 }
 
-func (a *api) operateGet(ctx context.Context, t target, q web.Query) resultJSON {
-	c, p := a.reading(q, t.Props, t.replicas)
-	if p != nil {
-		return failed(p)
+// operationPanicked logs a panic, and returns the result of the operation that it has ended.
+func (a *api) operationPanicked(v any, o *operation) resultJSON {
+	p := a.panicked("an operation of a batch panicked", v, "op", o.op)
+	p.Outcome = peer.Indeterminate
+	return failed(p)
+}
+
+// operated notes an operation in the metrics and the audit log.
+func (a *api) operated(r *http.Request, o *operation, res resultJSON) {
+	a.counted(o.op, res)
+	a.auditOperation(r, *o, res.Status)
+}
+
+// targetOfOperation checks the client's right to an operation. It returns the key, and the parameters that apply to its bucket.
+func (a *api) targetOfOperation(r *http.Request, o *operation, q web.Query) (t target, _ web.Query, p *web.Problem) {
+	if p = a.judge(r, o.needs(), o.bucket); p != nil {
+		return t, nil, p
 	}
-	s, p := a.read(ctx, t, c)
+	if t, p = a.target(o.bucket, o.key); p != nil {
+		return t, nil, p
+	}
+	q, p = t.queryForKind(q)
+	return t, q, p
+}
+
+// checkGet makes a read of a line, if the client may do it.
+func (a *api) checkGet(r *http.Request, o *operation, q web.Query) (t target, c reading, p *web.Problem) {
+	switch t, q, p = a.targetOfOperation(r, o, q); {
+	case p != nil:
+		p = p.NothingStored()
+	case len(o.params) > 0:
+		p = web.BadParameter(o.params[0].Name, "a get has no "+o.params[0].Name)
+	case o.value != nil:
+		p = web.BadParameter("value", "a get has no value")
+	default:
+		c, p = a.reading(q, t.Props, t.replicas)
+	}
+	return t, c, p
+}
+
+// checkWrite makes a write of a line, if the client may do it.
+func (a *api) checkWrite(r *http.Request, o *operation, q web.Query) (write, *web.Problem) {
+	t, q, p := a.targetOfOperation(r, o, q)
+	if p != nil {
+		return write{}, p
+	}
+	wr, p := a.writeOfOperation(*o, t, q)
+	if p != nil {
+		return wr, p
+	}
+	return wr, a.judgeRestoring(r, wr)
+}
+
+func resultOfGet(s shown, p *web.Problem) resultJSON {
 	if p != nil {
 		return failed(p)
 	}
@@ -68,8 +100,8 @@ func (a *api) operateGet(ctx context.Context, t target, q web.Query) resultJSON 
 	return res
 }
 
-func (a *api) operateWrite(ctx context.Context, wr write) resultJSON {
-	out, p := a.write(ctx, wr)
+// result returns the line that answers the write.
+func (wr *write) result(out shown, p *web.Problem) resultJSON {
 	if p != nil {
 		res := failed(p)
 		if p.Siblings > 1 {
@@ -99,11 +131,17 @@ func (a *api) writeOfOperation(o operation, t target, q web.Query) (wr write, p 
 		wr.Since = nil // that of the URL is for the lines that have an idempotency_key
 	}
 	wr.inBatch, wr.Delete = true, o.op == "delete"
+	if o.op != "put" { // as in single requests
+		wr.NoType, wr.Oversize = false, false
+	}
 	if o.idempotency != nil {
 		wr.IdempotencyKey = *o.idempotency
 		if p := checkIdempotencyKey(wr.IdempotencyKey); p != nil {
 			return wr, p
 		}
+	}
+	if o.noneMatch != nil {
+		wr.Conditions = conditions{noneMatch: etags{any: true}}.rules()
 	}
 	if o.context != "" {
 		if p := wr.takeContext(o.context); p != nil {

@@ -32,18 +32,19 @@ type operation struct {
 	expires     *string
 	context     string
 	idempotency *string
+	noneMatch   *string // If-None-Match
 
 	add, remove, patch json.RawMessage // of a change; nil: not given
 
-	params web.Query // since, min and max, which take precedence over the parameters of the URL
+	params web.Query // since, min, max and keepttl, which take precedence over the parameters of the URL
 }
 
 func (o operation) hasChange() bool { return o.add != nil || o.remove != nil || o.patch != nil }
 
 // operationFields are the names that a line may have.
 var operationFields = [...]string{
-	"add", "bucket", "content_encoding", "content_type", "context", "encoding", "expires", "idempotency_key", "key", "key_encoding",
-	"max", "min", "op", "patch", "remove", "since", "value",
+	"add", "bucket", "content_encoding", "content_type", "context", "encoding", "expires", "idempotency_key", "if_none_match",
+	"keepttl", "key", "key_encoding", "max", "min", "op", "patch", "remove", "since", "value",
 }
 
 // parseOperation reads a line and checks what is the same for all operations.
@@ -108,7 +109,7 @@ func (o *operation) setJSON(name string, value json.RawMessage) bool {
 		o.remove = value
 	case "patch":
 		o.patch = value
-	case "since", "min", "max": // a number, or its text
+	case "since", "min", "max", "keepttl": // a number or a boolean, or its text
 		s, quoted := web.ParseString(value)
 		if !quoted {
 			s = string(value)
@@ -139,6 +140,8 @@ func (o *operation) set(name, s string) {
 		o.context = s
 	case "idempotency_key":
 		o.idempotency = new(s)
+	case "if_none_match":
+		o.noneMatch = new(s)
 	}
 }
 
@@ -159,6 +162,9 @@ func (o *operation) check(key, keyEncoding string) *web.Problem {
 	case "change":
 	default:
 		return web.BadParameter("op", fmt.Sprintf("op=%q; use put, get, change or delete", web.Shorten(o.op)))
+	}
+	if o.noneMatch != nil && (o.op != "put" || *o.noneMatch != "*") {
+		return web.BadParameter("if_none_match", `the only condition of a line is "if_none_match":"*" in a put; send others as single requests`)
 	}
 	if p := web.CheckBucket(o.bucket); p != nil {
 		return p

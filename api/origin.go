@@ -13,7 +13,7 @@ import (
 func (a *api) checkOrigin(r *http.Request) *web.Problem {
 	if a.opt.LoopbackHosts && !web.IsLoopback(r.Host) {
 		return web.NewProblem(http.StatusForbidden, "host", fmt.Sprintf("this node answers only requests to this machine's own names, not to %q; "+
-			"use localhost or 127.0.0.1, or start the node by dunlin serve without --loopback-hosts", web.Shorten(r.Host)))
+			"use localhost or 127.0.0.1, or turn off the node's setting --loopback-hosts (DUNLIN_LOOPBACK_HOSTS)", web.Shorten(r.Host)))
 	}
 	if a.origins.Check(r) == nil {
 		return nil

@@ -34,7 +34,7 @@ func (a *api) ringOfKey(w http.ResponseWriter, r *http.Request, _ web.Query) *we
 		Preference []preferred `json:"preference"`
 		Writes     []quorum    `json:"writes"` // each needs its quorum; several while members change
 		ClusterID  string      `json:"cluster_id"`
-	}{ClusterID: admin.ClusterID(t.Ring), Bucket: t.Bucket, keyText: textOfKey(t.Key), Partition: t.Ring.Partition(t.Bucket, t.Key), Epoch: t.Ring.Epoch(), N: t.n}
+	}{ClusterID: admin.ClusterID(t.Ring), Bucket: t.Bucket, keyText: textOfKey(t.Key), Partition: t.Ring.Partition(t.Bucket, t.Key), Epoch: t.Ring.Epoch(), N: t.N}
 	primaries := t.Ring.Primaries(doc.Partition)
 	for _, id := range t.Ring.Walk(doc.Partition) {
 		role := "fallback"

@@ -6,21 +6,23 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/quorum"
 )
 
 // The parameters of each sort of request.
 var (
 	readParams = []string{"r", "pr", "sloppy", "timeout", "trace", "session", "consistency"}
-	getParams  = append(slices.Clone(readParams), "max_staleness", "wait")
+	getParams  = append(slices.Clone(readParams), "max_staleness", "wait", "type")
 	// r is what a write reads first: for a delete without a context, a precondition, replace, an Idempotency-Key.
 	deleteParams = []string{"w", "dw", "pw", "r", "sloppy", "timeout", "trace", "session", "consistency", "since"}
-	createParams = append(slices.Clone(deleteParams), "ttl", "returnbody")
-	putParams    = append(slices.Clone(createParams), "replace")
-	postParams   = append(slices.Clone(putParams), "add", "min", "max")
-	listParams   = append(slices.Clone(readParams), "prefix", "after", "limit", "values")
+	createParams = append(slices.Clone(deleteParams), "ttl", "keepttl", "returnbody")
+	patchParams  = append(slices.Clone(createParams), "replace")
+	putParams    = append(slices.Clone(patchParams), "type", "oversize")
+	postParams   = append(slices.Clone(patchParams), "add", "min", "max")
+	listParams   = append(slices.Clone(readParams), "prefix", "after", "before", "reverse", "limit", "values")
+	rangeParams  = []string{"w", "dw", "pw", "r", "sloppy", "timeout", "consistency", "prefix", "after", "before"} // of a DELETE
 	batchParams  = append(without(putParams, "session"), "pr")
 )
 
@@ -59,9 +61,9 @@ func (a *api) reading(q web.Query, props buckets.Properties, n replicas) (c read
 		if _, given := q.Get("r"); given {
 			return c, web.BadParameter("max_staleness", "max_staleness chooses r; give one of them")
 		}
-		c.R, c.chosen = n.meetingAll(), true
-		if r, ok := a.admin.LeastR(within, n.n); ok {
-			c.R = kv.Quorum{Count: r, Word: r}
+		c.R, c.chosen = n.MeetingAll(), true
+		if r, ok := a.admin.LeastR(within, n.N); ok {
+			c.R = n.Resolve(r)
 		}
 	}
 	if c.PR, p = n.primaries(q, "pr", c.R); p != nil {
@@ -70,8 +72,20 @@ func (a *api) reading(q web.Query, props buckets.Properties, n replicas) (c read
 	if c.Sloppy, p = q.Boolean("sloppy", true); p != nil {
 		return c, p
 	}
+	if c.NoType, p = ignoresType(q); p != nil {
+		return c, p
+	}
 	c.timeout, p = q.Timeout(a.opt.DefaultTimeout)
 	return c, p
+}
+
+// ignoresType reads the parameter type.
+func ignoresType(q web.Query) (bool, *web.Problem) {
+	s, given := q.Get("type")
+	if given && s != "none" {
+		return false, web.BadParameter("type", "a request takes only type=none, which ignores the bucket's type; PUT /buckets/{bucket} sets a type")
+	}
+	return given, nil
 }
 
 // writing is how to write, resolved.
@@ -102,7 +116,16 @@ func (a *api) writing(q web.Query, props buckets.Properties, n replicas) (c writ
 	if c.Replace, p = q.Boolean("replace", false); p != nil {
 		return c, p
 	}
+	if c.NoType, p = ignoresType(q); p != nil {
+		return c, p
+	}
+	if c.Oversize, p = q.Boolean("oversize", false); p != nil {
+		return c, p
+	}
 	if c.timeout, p = q.Timeout(a.opt.DefaultTimeout); p != nil {
+		return c, p
+	}
+	if c.KeepTTL, p = q.Boolean("keepttl", false); p != nil {
 		return c, p
 	}
 	if q.Value("ttl") == "none" { // overrides the bucket's
@@ -115,7 +138,7 @@ func (a *api) writing(q web.Query, props buckets.Properties, n replicas) (c writ
 // durable resolves dw, of which the default is all of w where nodes fsync.
 func (a *api) durable(q web.Query, w int) (int, *web.Problem) {
 	if _, given := q.Get("dw"); a.opt.Durability == Fsync && !given {
-		return coordinator.AsW, nil
+		return quorum.AsW, nil
 	}
 	if a.opt.Durability == Fsync {
 		return q.Number("dw", w, 0, w)

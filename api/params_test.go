@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -70,7 +70,7 @@ func TestTraceIsOfOneKey(t *testing.T) {
 }
 
 func TestQuorums(t *testing.T) {
-	const local, quorum, all, asW = coordinator.Local, coordinator.Quorum, coordinator.All, coordinator.AsW
+	const local, majority, all, asW = quorum.Local, quorum.Majority, quorum.All, quorum.AsW
 	for _, c := range []struct {
 		query, bucket string
 		opt           Options
@@ -81,7 +81,7 @@ func TestQuorums(t *testing.T) {
 		{"w=1", "", Options{}, 1, asW, 0, true},
 		{"W=all", "", Options{}, all, asW, 0, true},
 		{"w=ONE", "", Options{}, 1, asW, 0, true},
-		{"w=quorum&dw=1&pw=3&sloppy=false", "", Options{}, quorum, 1, 3, false},
+		{"w=quorum&dw=1&pw=3&sloppy=false", "", Options{}, majority, 1, 3, false},
 		{"w=3&dw=0&sloppy=1", "", Options{}, 3, 0, 0, true},
 		{"", "all", Options{}, all, asW, 0, true},
 		{"w=1", "all", Options{}, 1, asW, 0, true},
@@ -156,12 +156,12 @@ func FuzzQuery(f *testing.F) {
 		if given, _ := url.ParseQuery(raw); len(given) != len(q) {
 			t.Fatalf("%q: %d parameters, of which %d were read", raw, len(given), len(q))
 		}
-		if c, p := a.writing(q, buckets.Properties{}, replicas{n: 3, next: 3}); p == nil {
-			if c.W.Count < 1 || c.W.Count > 3 || c.DW < 0 && c.DW != coordinator.AsW || c.DW > c.W.Count || c.PW < 0 || c.PW > 3 || c.timeout <= 0 || c.timeout > web.MaxTimeout || c.TTL < 0 || c.TTL > buckets.MaxTTL {
+		if c, p := a.writing(q, buckets.Properties{}, replicas{quorum.Replicas{N: 3, Next: 3}}); p == nil {
+			if c.W.Count < 1 || c.W.Count > 3 || c.DW < 0 && c.DW != quorum.AsW || c.DW > c.W.Count || c.PW < 0 || c.PW > 3 || c.timeout <= 0 || c.timeout > web.MaxTimeout || c.TTL < 0 || c.TTL > buckets.MaxTTL {
 				t.Fatalf("%q gave %+v", raw, c)
 			}
 		}
-		if c, p := a.reading(q, buckets.Properties{}, replicas{n: 3, next: 3}); p == nil {
+		if c, p := a.reading(q, buckets.Properties{}, replicas{quorum.Replicas{N: 3, Next: 3}}); p == nil {
 			if c.R.Count < 1 || c.R.Count > 3 || c.PR < 0 || c.PR > 3 || c.timeout < time.Millisecond || c.timeout > web.MaxTimeout {
 				t.Fatalf("%q gave %+v", raw, c)
 			}
@@ -234,7 +234,7 @@ func TestBucketWhileItsNChanges(t *testing.T) {
 	w.want(400, "PUT", "/kv/b/k?w=4", "v")
 	w.want(400, "PUT", "/kv/other/k?w=4", "v")
 	w.put("/kv/b/k?w=all", "v")
-	if got := w.kv.lastPut(); got.W != coordinator.All {
+	if got := w.kv.lastPut(); got.W != quorum.All {
 		t.Errorf("w=%d, want all", got.W)
 	}
 	w.Cluster.Current, w.Cluster.Next = w.Cluster.Next, nil

@@ -44,7 +44,8 @@ func (a *api) target(bucket, key string) (target, *web.Problem) {
 	}
 	t.Ring, t.replicas = e.Reading(), replicasOf(e, bucket, a.deps.Self)
 	if t.Strong = e.Base().Strong(bucket); t.Strong {
-		t.Props = buckets.Properties{R: "quorum", W: "quorum", TTL: t.Props.TTL, Session: t.Props.Session} // it ignores the others
+		own := t.Props
+		t.Props = buckets.Properties{R: "quorum", W: "quorum", TTL: own.TTL, Session: own.Session, Changes: own.Changes} // it ignores the others
 	} else if e.Newest().Strong(bucket) {
 		return t, web.NewProblem(http.StatusServiceUnavailable, "not-ready", "the bucket is becoming strong, which needs every member; /cluster/transfers shows whom it waits for")
 	}

@@ -83,7 +83,7 @@ func TestKeysOverTheWire(t *testing.T) {
 func TestMethods(t *testing.T) {
 	w := newWorld(t, Options{})
 	for target, allow := range map[string]string{
-		"/kv/b/k": "DELETE, GET, HEAD, PATCH, POST, PUT", "/kv/b": "GET, HEAD, POST", "/batch": "POST", "/buckets": "GET, HEAD",
+		"/kv/b/k": "DELETE, GET, HEAD, PATCH, POST, PUT", "/kv/b": "DELETE, GET, HEAD, POST", "/batch": "POST", "/buckets": "GET, HEAD",
 		"/buckets/b": "DELETE, GET, HEAD, PUT", "/livez": "GET, HEAD", "/metrics": "GET, HEAD", "/cluster/ring/b/k": "GET, HEAD",
 	} {
 		for _, method := range []string{"OPTIONS", "TRACE", "FROB"} {

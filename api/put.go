@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/register"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -43,7 +43,27 @@ func (a *api) put(w http.ResponseWriter, r *http.Request, q web.Query) *web.Prob
 	if p := a.takeValue(w, r, &wr); p != nil {
 		return p
 	}
+	if p := a.judgeRestoring(r, wr); p != nil {
+		return p
+	}
 	return a.store(w, r, wr)
+}
+
+// judgeRestoring reserves type=none and oversize for admins, because both lift rules on which the bucket's other writers rely.
+func (a *api) judgeRestoring(r *http.Request, wr write) *web.Problem {
+	if !wr.NoType && !wr.Oversize {
+		return nil
+	}
+	p := a.judge(r, access.Admin, wr.Bucket)
+	if p == nil || p.Status != http.StatusForbidden {
+		return p
+	}
+	name := "oversize"
+	if wr.NoType {
+		name = "type"
+	}
+	p.Detail = "the write has the parameter " + name + "; " + p.Detail
+	return p.About(name)
 }
 
 // store does a write of a value or a change, and answers.
@@ -116,7 +136,7 @@ func (a *api) writeOf(w http.ResponseWriter, r *http.Request, q web.Query, fresh
 	if p != nil {
 		return wr, p
 	}
-	if p = t.checkKind(w.Header(), q); p != nil {
+	if q, p = t.checkKind(w.Header(), q); p != nil {
 		return wr, p
 	}
 	if wr, p = a.newWrite(t, q); p != nil {
@@ -198,7 +218,7 @@ func (a *api) readValue(w http.ResponseWriter, r *http.Request, bucket string) (
 
 // takeContentType sets the content type to store with the write's value.
 func (wr *write) takeContentType(given, coding string) (p *web.Problem) {
-	if coding != "" && wr.Props.Type != "" {
+	if coding != "" && wr.Props.Type != "" && !wr.NoType {
 		return badCoding("a bucket with a type reads its values as JSON; send the value unpacked, without a Content-Encoding")
 	}
 	if wr.ContentType, p = contentType(given, coding, wr.Value); crdt.TypeOf(wr.ContentType) != "" {
@@ -239,13 +259,18 @@ func (a *api) write(ctx context.Context, wr write) (shown, *web.Problem) {
 	defer cancel()
 	wr.Session, wr.Trace = wr.session.state(), traceOf(ctx)
 	res, err := a.deps.KV.Write(ctx, wr.Write)
+	return a.written(&wr, res, err)
+}
+
+// written returns what the client is told of a write that was begun.
+func (a *api) written(wr *write, res kv.Result, err error) (shown, *web.Problem) {
 	if err == nil {
 		return a.show(res, wr.session), nil
 	}
 	p := a.writeFailure(err)
 	_, refused := errors.AsType[*kv.RefusedError](err)
 	final := refused && wr.Since != nil || errors.Is(err, vclock.ErrIDReused) || errors.Is(err, register.ErrIDReused)
-	if p.Outcome == coordinator.None && wr.IdempotencyKey != "" && p.Status != http.StatusBadRequest && !final {
+	if p.Outcome == peer.None && wr.IdempotencyKey != "" && p.Status != http.StatusBadRequest && !final {
 		p.Detail += "; nothing was stored by this attempt, which says nothing about an earlier one with the same Idempotency-Key"
 	}
 	return shown{}, p

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/session"
 )
 
@@ -25,17 +26,17 @@ func (k *replicaKV) lastList() coordinator.ListRequest { return k.lists[len(k.li
 func TestWordsOfRegions(t *testing.T) {
 	one, three := newWorld(t, Options{}), newRegionalWorld(t, 3, 3, 3)
 	for query, want := range map[string]int{
-		"": coordinator.Local, "w=local": coordinator.Local, "w=EACH": coordinator.Each, "w=quorum": coordinator.Quorum, "w=all": coordinator.All, "w=2": 2,
+		"": quorum.Local, "w=local": quorum.Local, "w=EACH": quorum.Each, "w=quorum": quorum.Majority, "w=all": quorum.All, "w=2": 2,
 	} {
 		for i, w := range []*world{one, three} {
 			w.put("/kv/b/k?replace=true&"+query, "v")
-			if put := w.kv.lastPut(); put.W != want || put.R != coordinator.Local || w.kv.lastGet().R != coordinator.Local {
+			if put := w.kv.lastPut(); put.W != want || put.R != quorum.Local || w.kv.lastGet().R != quorum.Local {
 				t.Errorf("%q in world %d: w=%d r=%d, and the read before it has r=%d", query, i, put.W, put.R, w.kv.lastGet().R)
 			}
 		}
 	}
 	three.want(200, "POST", "/batch?w=each", `{"op":"put","bucket":"b","key":"j","value":"v"}`, "Content-Type", "application/x-ndjson")
-	if put := three.kv.lastPut(); put.Key != "j" || put.W != coordinator.Each {
+	if put := three.kv.lastPut(); put.Key != "j" || put.W != quorum.Each {
 		t.Errorf("a batch: %+v", put)
 	}
 	one.want(400, "GET", "/kv/b/k?r=each", "")
@@ -59,7 +60,7 @@ func TestLimitsOfQuorumsInRegions(t *testing.T) {
 		}
 	}
 	w.want(200, "GET", "/kv/b?pr=3", "")
-	if l := w.kv.lastList(); l.R != coordinator.Local || l.PR != 3 {
+	if l := w.kv.lastList(); l.R != quorum.Local || l.PR != 3 {
 		t.Errorf("a listing with pr=3 is not local: %+v", l)
 	}
 }
@@ -69,7 +70,7 @@ func TestReadsThatMeetEveryLocalWrite(t *testing.T) {
 	for _, c := range []struct {
 		sizes []int
 		r     int
-	}{{[]int{3, 3, 3}, 8}, {[]int{3, 4}, 5}, {[]int{3, 1}, coordinator.All}, {[]int{3}, coordinator.Quorum}} {
+	}{{[]int{3, 3, 3}, 8}, {[]int{3, 4}, 5}, {[]int{3, 1}, quorum.All}, {[]int{3}, quorum.Majority}} {
 		w := newRegionalWorld(t, c.sizes...)
 		w.put("/kv/b/k", "v")
 		w.want(200, "GET", "/kv/b/k?max_staleness=1s", "")
@@ -80,7 +81,7 @@ func TestReadsThatMeetEveryLocalWrite(t *testing.T) {
 	w := newRegionalWorld(t, 3, 3, 3)
 	w.put("/kv/b/k", "v")
 	w.want(200, "DELETE", "/buckets/b", "")
-	if put := w.kv.lastPut(); w.kv.lastList().R != 8 || put.R != 8 || put.W != coordinator.Each {
+	if put := w.kv.lastPut(); w.kv.lastList().R != 8 || put.R != 8 || put.W != quorum.Each {
 		t.Errorf("a drop lists with r=%d, and deletes with r=%d w=%d", w.kv.lastList().R, put.R, put.W)
 	}
 }
@@ -98,7 +99,7 @@ func TestALongSessionStaysInItsRegion(t *testing.T) {
 		}
 		for key, names := range map[string]int{"k0": 0, "k165": 1, "k199": 1} {
 			w.want(200, "GET", "/kv/b/"+key, "", headerSession, text)
-			if got := w.kv.lastGet(); got.R != coordinator.Local || got.Hears != session.One || len(got.Seen) != names {
+			if got := w.kv.lastGet(); got.R != quorum.Local || got.Hears != session.One || len(got.Seen) != names {
 				t.Errorf("%s: the read of %s is %+v", conflict, key, got)
 			}
 		}
@@ -137,7 +138,7 @@ func TestAListingInASessionMeetsLocalWrites(t *testing.T) {
 	w := newRegionalWorld(t, 3, 3, 3)
 	text := w.do("PUT", "/kv/b/k?w=1", "v", headerSession, "new").Header().Get(headerSession)
 	w.want(200, "GET", "/kv/b", "", headerSession, text)
-	if got := w.kv.lastList(); got.R != coordinator.Local || got.AtLeast != 3 {
+	if got := w.kv.lastList(); got.R != quorum.Local || got.AtLeast != 3 {
 		t.Errorf("%+v", got)
 	}
 }

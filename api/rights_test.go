@@ -40,11 +40,14 @@ var admitted = map[string]string{
 	"POST /kv/{bucket}":         writers,
 	"POST /batch":               everyUser, // each line is judged: TestEachLineOfABatchIsJudged
 	"GET /buckets":              everyUser, // shows what the caller may read: TestBucketsOfOthersAreNotListed
+	"GET /changes/{bucket}":     readers,
 	"GET /buckets/{bucket}":     readers,
 	"PUT /buckets/{bucket}":     admins,
+	"DELETE /kv/{bucket}":       writers,
 	"DELETE /buckets/{bucket}":  admins,
 
 	"GET /cluster/members":                everyUser,
+	"GET /cluster/events":                 readersOf,
 	"GET /cluster/history":                readersOf,
 	"GET /console/{file}":                 everybodys,
 	"GET /openapi.json":                   everybodys,
@@ -56,6 +59,7 @@ var admitted = map[string]string{
 	"GET /cluster/digest":                 readersOf,
 	"GET /cluster/repair":                 readersOf,
 	"GET /cluster/staleness":              readersOf,
+	"POST /cluster/backup":                adminsOfAll,
 	"POST /cluster/repair":                adminsOfAll,
 	"GET /cluster/plan":                   readersOf,
 	"GET /cluster/transfers":              readersOf,

@@ -46,7 +46,7 @@ type clientSession struct {
 // sessionOf returns the session of a request; nil: it has none.
 func (t target) sessionOf(r *http.Request, q web.Query) (*clientSession, *web.Problem) {
 	s, p := parseSession(r, q, t.Props.Session)
-	if s != nil && t.regional() {
+	if s != nil && t.Regional() {
 		s.Regional, s.Hears = true, session.AsAsked
 	}
 	return s, p

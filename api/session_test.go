@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -164,7 +164,7 @@ func TestAListingInASession(t *testing.T) {
 	w := newWorld(t, Options{})
 	text := w.do("PUT", "/kv/b/k?w=1", "v", headerSession, "new").Header().Get(headerSession)
 	w.want(200, "GET", "/kv/b?r=1", "", headerSession, text)
-	if got := w.kv.lists[len(w.kv.lists)-1].R; got != coordinator.All {
+	if got := w.kv.lists[len(w.kv.lists)-1].R; got != quorum.All {
 		t.Errorf("r=%d", got)
 	}
 	w.want(200, "GET", "/kv/b?r=1", "")
@@ -185,7 +185,7 @@ func TestAListingInASessionDoesWithFewer(t *testing.T) {
 			t.Errorf("%s: %v %s", query, rec.Header(), rec.Body)
 		}
 	}
-	if got := w.kv.gets[len(w.kv.gets)-1]; got.R != coordinator.Local || len(got.Seen) != 1 {
+	if got := w.kv.gets[len(w.kv.gets)-1]; got.R != quorum.Local || len(got.Seen) != 1 {
 		t.Errorf("a listed value is read with r=%d, and the session names %d writes", got.R, len(got.Seen))
 	}
 	w.want(503, "GET", "/kv/b?sloppy=false", "", headerSession, text)

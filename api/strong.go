@@ -9,10 +9,9 @@ import (
 	"strings"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/register"
-	"github.com/dunlindb/dunlin/internal/strong"
 )
 
 const (
@@ -22,7 +21,7 @@ const (
 
 var strongConsistency = []string{"strong"}
 
-// choosesReplicas reports whether a parameter asks for other replicas than the majority that a strong bucket always uses.
+// choosesReplicas reports whether a parameter says which replicas a request must reach.
 func choosesReplicas(p web.Parameter) bool {
 	switch p.Name {
 	case "w", "r", "pw", "pr", "dw", "max_staleness":
@@ -31,20 +30,30 @@ func choosesReplicas(p web.Parameter) bool {
 	return p.Name == "sloppy" && (p.Value == "true" || p.Value == "1")
 }
 
-// checkKind refuses the parameters of a single request that do not fit the kind of its bucket, and marks the answers of a strong one.
-func (t target) checkKind(h http.Header, q web.Query) *web.Problem {
-	if t.Strong {
-		h[headerConsistency] = strongConsistency
-		if i := slices.IndexFunc(q, choosesReplicas); i >= 0 {
-			return web.BadParameter(q[i].Name, "a strong bucket always uses a majority of a key's primaries; leave "+q[i].Name+" out")
+// checkKind refuses the parameters of a single request that do not fit the kind of its bucket, and returns those that apply.
+// It marks the answers of a strong bucket. Such a bucket accepts quorum and local, so that a client need not know the kind.
+func (t target) checkKind(h http.Header, q web.Query) (web.Query, *web.Problem) {
+	if !t.Strong {
+		return t.queryForKind(q)
+	}
+	h[headerConsistency] = strongConsistency
+	for _, p := range q {
+		isQuorum := p.Name == "r" || p.Name == "w"
+		if choosesReplicas(p) && !(isQuorum && quorum.NamesMajority(p.Value)) {
+			detail := "a strong bucket always uses a majority of a key's primaries; leave " + p.Name + " out"
+			if isQuorum {
+				detail += ", or use quorum or local"
+			}
+			return nil, web.BadParameter(p.Name, detail)
 		}
 	}
-	return t.checkConsistency(q)
+	return t.queryForKind(q)
 }
 
-// lineQuery returns the parameters of a batch that apply to a line. Quorums are for the lines of buckets that are not strong.
-func (t target) lineQuery(q web.Query) (web.Query, *web.Problem) {
-	if t.Strong {
+// queryForKind returns the parameters that apply to the bucket. For a strong one it drops those that choose replicas: a batch
+// may have them for its other lines, and r=local must not narrow a listing to one region.
+func (t target) queryForKind(q web.Query) (web.Query, *web.Problem) {
+	if t.Strong && slices.ContainsFunc(q, choosesReplicas) {
 		q = slices.DeleteFunc(slices.Clone(q), choosesReplicas)
 	}
 	return q, t.checkConsistency(q)
@@ -159,46 +168,4 @@ func strongRefusal(err error) *web.Problem {
 		return web.BadRequest(err.Error())
 	}
 	return nil
-}
-
-// strongCauses are the answers to requests that found no majority. Any other cause is quorum-unavailable.
-var strongCauses = map[strong.Cause]struct {
-	status int
-	kind   string
-}{
-	strong.Timeout:    {http.StatusGatewayTimeout, "quorum-timeout"},
-	strong.Overloaded: {http.StatusServiceUnavailable, "overloaded"},
-	strong.Full:       {http.StatusInsufficientStorage, "disk-full"},
-	strong.NotReady:   {http.StatusServiceUnavailable, "not-ready"},
-	strong.Cancelled:  {http.StatusServiceUnavailable, "cancelled"},
-	strong.Forgotten:  {http.StatusServiceUnavailable, "retry-forgotten"},
-}
-
-// strongFailure turns the failure of a request in a strong bucket into an answer.
-func (a *api) strongFailure(e *strong.Error, write bool) *web.Problem {
-	p := web.NewProblem(http.StatusServiceUnavailable, "quorum-unavailable", e.Error())
-	if cause, ok := strongCauses[e.Cause]; ok {
-		p = web.NewProblem(cause.status, cause.kind, e.Error())
-	}
-	p.Gone = e.Cause == strong.Cancelled
-	switch {
-	case e.Cause == strong.Forgotten:
-		p.Detail, p.Retryable, p.Outcome = e.Reason+"; read the key to see what it holds", false, coordinator.Indeterminate
-		return p
-	case write && e.Indeterminate:
-		p.Detail += "; the write may take effect, once. To find out, send it again with the same Idempotency-Key and with since"
-		p.Outcome = coordinator.Indeterminate
-	case write:
-		p.Outcome = coordinator.None
-	}
-	if e.N > 0 {
-		p.Required, p.Acked, p.Acks = &e.Required, &e.Acked, acks(e.Acked, e.N)
-	}
-	for _, r := range e.Replicas {
-		if r.Name == "" {
-			r.Name = a.nameOf(r.Node)
-		}
-		p.Replicas = append(p.Replicas, web.Replica{Node: r.Name, Role: "primary", Outcome: r.Outcome, Detail: r.Detail})
-	}
-	return p
 }

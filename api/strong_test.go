@@ -4,8 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dunlindb/dunlin/coordinator"
-	"github.com/dunlindb/dunlin/internal/strong"
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -21,7 +20,7 @@ func TestABucketThatIsBecomingStrongServesNothing(t *testing.T) {
 	}
 	for _, request := range []string{"GET /kv/b/k", "PUT /kv/b/k", "DELETE /kv/b/k?consistency=strong", "GET /kv/b"} {
 		method, target, _ := strings.Cut(request, " ")
-		if p := problemOf(t, w.do(method, target, "")); p.Status != 503 || !p.Retryable || p.Outcome == coordinator.Indeterminate {
+		if p := problemOf(t, w.do(method, target, "")); p.Status != 503 || !p.Retryable || p.Outcome == peer.Indeterminate {
 			t.Errorf("%s: %+v", request, p)
 		}
 	}
@@ -35,18 +34,20 @@ func TestABucketThatIsBecomingStrongServesNothing(t *testing.T) {
 func TestFailuresOfStrongWritesSayWhatIsKnown(t *testing.T) {
 	a := newWorld(t, Options{}).handler.api
 	for _, c := range []struct {
-		err     strong.Error
+		cause   peer.Cause
+		outcome peer.Outcome
 		status  int
-		outcome coordinator.Outcome
 	}{
-		{strong.Error{Cause: strong.Unavailable}, 503, coordinator.None},
-		{strong.Error{Cause: strong.Unavailable, Indeterminate: true}, 503, coordinator.Indeterminate},
-		{strong.Error{Cause: strong.Timeout, Indeterminate: true}, 504, coordinator.Indeterminate},
-		{strong.Error{Cause: strong.Full}, 507, coordinator.None},
-		{strong.Error{Cause: strong.Forgotten}, 503, coordinator.Indeterminate},
+		{peer.CauseUnavailable, peer.None, 503},
+		{peer.CauseUnavailable, peer.Indeterminate, 503},
+		{peer.CauseTimeout, peer.Indeterminate, 504},
+		{peer.CauseFull, peer.None, 507},
+		{peer.CauseForgotten, peer.Indeterminate, 503},
 	} {
-		if p := a.writeFailure(&c.err); p.Status != c.status || p.Outcome != c.outcome || c.err.Indeterminate && !strings.Contains(p.Detail, "since") {
-			t.Errorf("%+v: %+v", c.err, p)
+		p := a.writeFailure(&peer.QuorumError{Strong: true, Cause: c.cause, Outcome: c.outcome})
+		advisesRetry := c.outcome == peer.Indeterminate && c.cause != peer.CauseForgotten
+		if p.Status != c.status || p.Outcome != c.outcome || strings.Contains(p.Detail, "since") != advisesRetry || p.Required != nil {
+			t.Errorf("%+v: %+v", c, p)
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"net/http"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/peer"
 )
 
 // headerTrace carries a request's time line, as one line of JSON.
@@ -16,8 +16,8 @@ const headerTrace = "Dunlin-Trace"
 type traceKey struct{}
 
 // traceOf returns the trace that the request asked for, nil if it asked for none.
-func traceOf(ctx context.Context) *coordinator.Trace {
-	t, _ := ctx.Value(traceKey{}).(*coordinator.Trace)
+func traceOf(ctx context.Context) *peer.Trace {
+	t, _ := ctx.Value(traceKey{}).(*peer.Trace)
 	return t
 }
 
@@ -28,7 +28,7 @@ type traceJSON struct {
 	Detail string `json:"detail,omitempty"`
 }
 
-func (a *api) traceJSON(t *coordinator.Trace) []traceJSON {
+func (a *api) traceJSON(t *peer.Trace) []traceJSON {
 	out := []traceJSON{}
 	for _, e := range t.Events() {
 		out = append(out, traceJSON{e.At.Microseconds(), a.nameOf(e.Node), e.Kind, e.Detail})
@@ -43,7 +43,7 @@ func traced(h handler) handler {
 		if on, _ := q.Boolean("trace", false); !on {
 			return h(a, w, r, q)
 		}
-		t := coordinator.NewTrace()
+		t := peer.NewTrace()
 		r = r.WithContext(context.WithValue(r.Context(), traceKey{}, t))
 		tw := &traceWriter{ResponseWriter: w, api: a, trace: t, object: accepts(r, objectType)}
 		tw.json = tw.object || wantsJSON(r)
@@ -61,7 +61,7 @@ func traced(h handler) handler {
 }
 
 // tracedProblem adds the time line to an error answer.
-func (a *api) tracedProblem(w http.ResponseWriter, t *coordinator.Trace, p *web.Problem, body bool) *web.Problem {
+func (a *api) tracedProblem(w http.ResponseWriter, t *peer.Trace, p *web.Problem, body bool) *web.Problem {
 	if body {
 		p.Extend("trace", a.traceJSON(t))
 		return p
@@ -74,7 +74,7 @@ func (a *api) tracedProblem(w http.ResponseWriter, t *coordinator.Trace, p *web.
 type traceWriter struct {
 	http.ResponseWriter
 	api    *api
-	trace  *coordinator.Trace
+	trace  *peer.Trace
 	json   bool // the trace goes into the body
 	object bool // the client accepts objectType
 	status int

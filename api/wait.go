@@ -12,8 +12,12 @@ import (
 	"github.com/dunlindb/dunlin/internal/watch"
 )
 
-// maxWait bounds the parameter wait.
-const maxWait = 5 * time.Minute
+const (
+	// maxWait bounds the parameter wait.
+	maxWait = 5 * time.Minute
+	// maxAnswerTurn is how long the answer to one waiter may hold up those to others.
+	maxAnswerTurn = time.Second
+)
 
 // waitOf reads the parameter wait. It returns 0 if the request does not wait.
 func waitOf(q web.Query) (time.Duration, *web.Problem) {
@@ -90,9 +94,7 @@ func (a *api) await(w *recorder, r *http.Request, x waiting) *web.Problem {
 	case errors.Is(ctx.Err(), context.Canceled):
 		return a.plainFailure(context.Canceled)
 	}
-	// One change may end thousands of waits. Their answers take turns, which bounds their memory, but not in the queue of other requests.
-	a.answering <- struct{}{}
-	defer func() { <-a.answering }()
+	defer a.takeAnswerTurn()()
 	if p := a.judge(r, access.Read, bucket); p != nil {
 		return p
 	}
@@ -104,6 +106,19 @@ func (a *api) await(w *recorder, r *http.Request, x waiting) *web.Problem {
 		return new(*last.problem)
 	}
 	return last.answerRead(w, r, x.cond)
+}
+
+// takeAnswerTurn waits until a waiter's answer may be written, and returns the function that ends the turn. One change may end thousands
+// of waits. Their answers take turns to save memory, but not in the queue of other requests. A turn ends by itself after maxAnswerTurn,
+// so that clients which do not read cannot keep all turns.
+func (a *api) takeAnswerTurn() (end func()) {
+	a.answering <- struct{}{}
+	overdue := time.AfterFunc(maxAnswerTurn, func() { <-a.answering })
+	return func() {
+		if overdue.Stop() {
+			<-a.answering
+		}
+	}
 }
 
 // readShared reads for waiters, with the layout and the bucket's properties as they are now.

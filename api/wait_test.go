@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/watch"
 )
 
@@ -104,7 +104,7 @@ func TestWaitEndsWithTheNode(t *testing.T) {
 func TestWaitEndsWithAFailedRead(t *testing.T) {
 	inWaitingWorld(t, func(t *testing.T, w *world, etag string) {
 		answer := w.waiter("/kv/b/k?wait=30s", "If-None-Match", etag)
-		w.kv.err = &coordinator.QuorumError{Kind: coordinator.Unavailable}
+		w.kv.err = &peer.QuorumError{Cause: peer.CauseUnavailable}
 		w.Watch.Changed(watch.Key{Bucket: "b", Key: "k"})
 		answer(503, 50*time.Millisecond)
 	})

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,6 +18,8 @@ import (
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/internal/version"
 	"github.com/dunlindb/dunlin/vclock"
@@ -37,6 +40,8 @@ type replicaKV struct {
 	low     bool                      // Get's answers are degraded
 	pages   int                       // List gives at most so many keys at once; 0: as many as asked for
 	listers int                       // so many primaries can list their keys; 0: all
+	older   bool                      // some member takes no groups
+	groups  atomic.Int64              // calls of GetGroup and PutGroup
 }
 
 func (k *replicaKV) enter(ctx context.Context) error {
@@ -78,7 +83,7 @@ func (k *replicaKV) Put(ctx context.Context, req coordinator.PutRequest) (coordi
 		return coordinator.PutResult{}, err
 	}
 	k.records[id] = minted.Record
-	res := coordinator.PutResult{Coordinator: apitest.Other, Acks: ofThree(req.W), N: 3, Late: 3 - ofThree(req.W), Repeated: minted.Existing, Object: minted.Record.Clone()}
+	res := coordinator.PutResult{Coordinator: apitest.Other, Acks: quorum.Count(req.W, 3), N: 3, Late: 3 - quorum.Count(req.W, 3), Repeated: minted.Existing, Object: minted.Record.Clone()}
 	for i := range res.Object.Siblings {
 		if !req.ReturnBody {
 			res.Object.Siblings[i].Value = nil
@@ -94,7 +99,7 @@ func (k *replicaKV) Get(ctx context.Context, req coordinator.GetRequest) (coordi
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.gets = append(k.gets, req)
-	return coordinator.GetResult{Object: k.records[[2]string{req.Bucket, req.Key}].Clone(), Acks: ofThree(req.R), N: 3, Late: 3 - ofThree(req.R), Degraded: k.low}, nil
+	return coordinator.GetResult{Object: k.records[[2]string{req.Bucket, req.Key}].Clone(), Acks: quorum.Count(req.R, 3), N: 3, Late: 3 - quorum.Count(req.R, 3), Degraded: k.low}, nil
 }
 
 func (k *replicaKV) List(ctx context.Context, req coordinator.ListRequest) (coordinator.ListPage, error) {
@@ -104,8 +109,8 @@ func (k *replicaKV) List(ctx context.Context, req coordinator.ListRequest) (coor
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.lists = append(k.lists, req)
-	if k.listers > 0 && max(ofThree(req.R), req.PR, req.AtLeast) > k.listers {
-		return coordinator.ListPage{}, &coordinator.QuorumError{Kind: coordinator.Unavailable, Parameter: "r", Required: req.R, Acked: k.listers, N: 3}
+	if k.listers > 0 && max(quorum.Count(req.R, 3), req.PR, req.AtLeast) > k.listers {
+		return coordinator.ListPage{}, &peer.QuorumError{Cause: peer.CauseUnavailable, Parameter: "r", Required: req.R, Acked: k.listers, N: 3}
 	}
 	var keys []string
 	for id, rec := range k.records {
@@ -134,17 +139,6 @@ func (k *replicaKV) written() int {
 
 func (k *replicaKV) lastPut() coordinator.PutRequest { return k.puts[len(k.puts)-1] }
 
-// ofThree is what a number or a word of the coordinator's asks for of three replicas.
-func ofThree(k int) int {
-	switch k {
-	case coordinator.Quorum, coordinator.Local, coordinator.Each:
-		return 2
-	case coordinator.All:
-		return 3
-	}
-	return k
-}
-
 // world is a handler over fakes.
 type world struct {
 	*apitest.Node
@@ -152,6 +146,7 @@ type world struct {
 	kv      *replicaKV
 	clock   time.Time // what Now says
 	handler *Handler
+	log     fakeLog
 }
 
 func newWorld(t testing.TB, opt Options) *world {
@@ -160,8 +155,10 @@ func newWorld(t testing.TB, opt Options) *world {
 	w.kv.now = func() time.Time { return w.clock }
 	w.Node = apitest.NewNode(t, w.kv.now)
 	var err error
+	keys := kv.New(w.kv, kv.Options{Now: w.kv.now, Groups: w.kv, MayGroup: func() bool { return !w.kv.older }})
 	w.handler, err = New(Deps{
-		KV: kv.New(w.kv, kv.Options{Now: w.kv.now}), Buckets: w.Buckets, Access: w.Access, Cluster: w.Cluster, Self: apitest.Self, Name: "n1", Build: version.Info{Version: "1.2.3", Commit: "0123456789ab"},
+		Feed: w.newFeed(keys),
+		KV:   keys, Buckets: w.Buckets, Access: w.Access, Backups: w.Backups, Cluster: w.Cluster, Self: apitest.Self, Name: "n1", Build: version.Info{Version: "1.2.3", Commit: "0123456789ab"},
 		Watch:      w.Watch,
 		Explain:    fakeExplainer{},
 		Healing:    w.Healing,

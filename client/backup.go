@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -27,40 +26,6 @@ func (c *Client) BucketProperties(ctx context.Context) (buckets map[string]Prope
 		buckets[fmt.Sprint(p["bucket"])] = p
 	}
 	return buckets, doc.Missing, nil
-}
-
-// Drop are the parameters of Bucket.Drop.
-type Drop struct {
-	KeepProperties bool
-	Progress       func(deleted int64) // if not nil, called after each request
-}
-
-// Drop deletes all keys of the bucket, and then resets its properties. It returns how many keys it has deleted. Keys that
-// are written meanwhile may stay. After an error, another call deletes the rest.
-func (b *Bucket) Drop(ctx context.Context, opt Drop) (deleted int64, err error) {
-	q := url.Values{"keep_properties": {strconv.FormatBool(opt.KeepProperties)}}
-	for {
-		var doc struct {
-			Deleted      int64  `json:"deleted"`
-			Next         string `json:"next"`
-			NextEncoding string `json:"next_encoding"`
-		}
-		a, err := b.c.do(ctx, &request{method: http.MethodDelete, path: "/buckets/" + url.PathEscape(b.name), query: q, repeat: true, work: 4 * nodeTimeout})
-		if err != nil {
-			return deleted, err
-		}
-		if err := json.Unmarshal(a.body, &doc); err != nil {
-			return deleted, fmt.Errorf("client: dropping %s: %w", b.name, err)
-		}
-		if deleted += doc.Deleted; opt.Progress != nil {
-			opt.Progress(deleted)
-		}
-		next, err := decode(doc.Next, doc.NextEncoding)
-		if err != nil || len(next) == 0 {
-			return deleted, err
-		}
-		q.Set("after", string(next))
-	}
 }
 
 // ErrUserExists is matched by the error of RestoreUser for a name that is taken.
@@ -96,4 +61,12 @@ func (c *Client) RestoreUser(ctx context.Context, u User) (h Holders, err error)
 		err = fmt.Errorf("%w: %w", ErrUserExists, err)
 	}
 	return h, err
+}
+
+// ReportBackup records in the cluster that a complete backup, which began age ago, was made and verified. It needs the
+// rights of an admin of all buckets. With a node that runs an older program, the error matches ErrNotFound.
+func (c *Client) ReportBackup(ctx context.Context, age time.Duration) error {
+	q := url.Values{"age": {max(age, 0).Round(time.Millisecond).String()}}
+	_, err := c.do(ctx, &request{method: http.MethodPost, path: "/cluster/backup", query: q, repeat: true})
+	return err
 }

@@ -22,8 +22,10 @@ type opJSON struct {
 	ContentType string  `json:"content_type,omitempty"`
 	Coding      string  `json:"content_encoding,omitempty"`
 	Expires     string  `json:"expires,omitempty"`
+	KeepTTL     bool    `json:"keepttl,omitempty"`
 	Context     string  `json:"context,omitempty"`
 	Idempotency string  `json:"idempotency_key,omitempty"`
+	IfNoneMatch string  `json:"if_none_match,omitempty"`
 
 	Add    any      `json:"add,omitempty"`
 	Remove []string `json:"remove,omitempty"`
@@ -41,13 +43,14 @@ func encodeOps(ops []Op) (body []byte, reads, writes bool, err error) {
 			writes = true
 		}
 		line := opJSON{Op: op.Op, Bucket: op.Bucket, ContentType: op.ContentType, Coding: op.ContentEncoding, Context: op.Context}
+		line.KeepTTL = op.KeepTTL
 		if !op.Expires.IsZero() {
 			line.Expires = op.Expires.UTC().Format(time.RFC3339Nano)
 		}
 		if line.Key, line.KeyEncoding = textOf([]byte(op.Key)); line.KeyEncoding == "utf-8" {
 			line.KeyEncoding = ""
 		}
-		line.Idempotency = op.IdempotencyKey
+		line.Idempotency, line.IfNoneMatch = op.IdempotencyKey, op.IfNoneMatch
 		if op.Op == "put" {
 			text, encoding := textOf(op.Value)
 			line.Value, line.Encoding = &text, encoding
@@ -112,6 +115,7 @@ func decodeResult(raw json.RawMessage) (Result, error) {
 		ContentEncoding string `json:"content_encoding"`
 		Expires         string `json:"expires"`
 		SiblingCount    int    `json:"sibling_count"`
+		Repeated        bool   `json:"repeated"`
 		Node            string `json:"node"`
 		Acks            string `json:"acks"`
 	}
@@ -120,7 +124,7 @@ func decodeResult(raw json.RawMessage) (Result, error) {
 	}
 	r := Result{
 		Status: doc.Status, Context: doc.Context, ContentType: doc.ContentType, Problem: doc.Problem, Degraded: doc.Degraded,
-		ContentEncoding: doc.ContentEncoding, SiblingCount: doc.SiblingCount, Node: doc.Node, Acks: doc.Acks,
+		ContentEncoding: doc.ContentEncoding, SiblingCount: doc.SiblingCount, Repeated: doc.Repeated, Node: doc.Node, Acks: doc.Acks,
 	}
 	if doc.Expires != "" {
 		r.Expires = anyTime(doc.Expires)

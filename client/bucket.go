@@ -37,6 +37,7 @@ type Written struct {
 	ETag     string // of the key after the write; empty after a delete, or if the key has values that this client has not seen
 	Fence    uint64 // as Object.Fence
 	Repeated bool   // an earlier attempt with the same IdempotencyKey has taken effect, and this one has not
+	Degraded bool   // too few replicas answered before a write to a typed key: what only the others hold was not removed or replaced
 }
 
 // path is the escaped URL path of a key. A key of dots alone is escaped too,
@@ -157,7 +158,7 @@ func (b *Bucket) send(ctx context.Context, r *request, opt Write) (*Written, *an
 	b.c.versions.note(r.path, a)
 	bare := a.bare()
 	w := &Written{Context: bare.Context, Node: bare.Node, Acks: bare.Acks, Trace: bare.Trace, ETag: bare.ETag, Fence: bare.Fence}
-	w.Repeated = a.header.Get("Dunlin-Repeated") == "true"
+	w.Repeated, w.Degraded = a.header.Get("Dunlin-Repeated") == "true", bare.Degraded
 	w.Siblings, _ = strconv.Atoi(a.header.Get("Dunlin-Siblings"))
 	if opt.ReturnBody && a.status != http.StatusNoContent {
 		if w.Object, err = a.object(); err != nil {

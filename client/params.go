@@ -19,6 +19,7 @@ type Read struct {
 	Timeout time.Duration // the node's time limit; 0: its default
 	Trace   bool          // ask for the time line, Object.Trace
 	Strong  bool          // fail with 409 unless the bucket is strong
+	NoType  bool          // as in Write; the Object then has a Context
 
 	// MaxStaleness has the node choose R: the lowest with which 99 of 100 reads see all writes that were answered longer ago.
 	MaxStaleness time.Duration
@@ -36,15 +37,21 @@ type Write struct {
 	Context     string        // of the Object that this write replaces; empty: of none
 	ContentType string        // of the value; empty: application/octet-stream
 	W           string        // acks to wait for
+	R           string        // replicas to hear in the read that precedes a delete, a replacement, a condition or a change
 	DW          string        // of those, how many must be on disk
 	PW          string        // of those, how many must be primaries
 	Strict      bool          // no fallback may stand in (sloppy=false)
 	Timeout     time.Duration // the node's time limit; 0: its default
 	TTL         time.Duration // the value expires after this; 0: the bucket's rule
 	NoTTL       bool          // without a TTL, the value never expires, even if the bucket has a ttl
+	KeepTTL     bool          // a key that has an expiry keeps it, and TTL applies to any other; only in typed and strong buckets
 	Trace       bool          // ask for the time line, Written.Trace
 	ReturnBody  bool          // ask for the object after the write, Written.Object
 	Replace     bool          // of Put: replace what the node sees, without a Context
+
+	// NoType and Oversize are for a Put that restores what a key once held. NoType ignores the bucket's type, and stores a plain
+	// value. Oversize raises the limits that concurrent writes can pass together. Both need the right admin to the bucket.
+	NoType, Oversize bool
 
 	ContentEncoding string // of the value, such as gzip; empty: none. Nothing is encoded or decoded by this package.
 
@@ -94,6 +101,9 @@ func (o Read) query() url.Values {
 	if o.MaxStaleness != 0 {
 		set(q, "max_staleness", o.MaxStaleness.String())
 	}
+	if o.NoType {
+		set(q, "type", "none")
+	}
 	if o.Wait != 0 {
 		set(q, "wait", o.Wait.String())
 	}
@@ -118,6 +128,7 @@ func (o Write) query() url.Values {
 		set(q, "max", strconv.FormatInt(*o.Max, 10))
 	}
 	set(q, "w", o.W)
+	set(q, "r", o.R)
 	set(q, "dw", o.DW)
 	set(q, "pw", o.PW)
 	if o.TTL > 0 {
@@ -125,8 +136,17 @@ func (o Write) query() url.Values {
 	} else if o.NoTTL {
 		set(q, "ttl", "none")
 	}
+	if o.KeepTTL {
+		set(q, "keepttl", "true")
+	}
 	if o.Replace {
 		set(q, "replace", "true")
+	}
+	if o.NoType {
+		set(q, "type", "none")
+	}
+	if o.Oversize {
+		set(q, "oversize", "true")
 	}
 	if o.ReturnBody {
 		set(q, "returnbody", "true")

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/dunlindb/dunlin/internal/quorum"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -39,8 +41,8 @@ func TestQuorumsWhileABucketsNChanges(t *testing.T) {
 				w, failed int // how many of the primaries fail, the last ones of the walk
 				ok        bool
 			}{
-				{Quorum, 0, true}, {All, 0, true}, {All, 1, false},
-				{Quorum, many - many/2 - 1, true}, {Quorum, many - many/2, false},
+				{quorum.Majority, 0, true}, {quorum.All, 0, true}, {quorum.All, 1, false},
+				{quorum.Majority, many - many/2 - 1, true}, {quorum.Majority, many - many/2, false},
 			} {
 				lost := map[int]bool{}
 				for i := many - tc.failed; i < many; i++ {
@@ -48,12 +50,12 @@ func TestQuorumsWhileABucketsNChanges(t *testing.T) {
 				}
 				w.setFault(func(_, to int, endpoint string) *fault {
 					if lost[to] && endpoint == EndpointMerge {
-						return &fault{lost: true}
+						return &fault{Lost: true}
 					}
 					return nil
 				})
 				for _, from := range []*testNode{node(0), node(5)} { // the coordinator, and one that forwards
-					_, err := w.put(from, PutRequest{Key: "k", Write: value("v"), W: tc.w, DW: AsW, R: Quorum})
+					_, err := w.put(from, PutRequest{Key: "k", Write: value("v"), W: tc.w, DW: quorum.AsW, R: quorum.Majority})
 					if (err == nil) != tc.ok {
 						t.Errorf("n %v, w=%d with %d of %d failing: %v", ns, tc.w, tc.failed, many, err)
 					}
@@ -66,13 +68,13 @@ func TestQuorumsWhileABucketsNChanges(t *testing.T) {
 					t.Fatal(err)
 				}
 				w.know(by)
-				for word, want := range map[int]int{Quorum: ns[i]/2 + 1, All: ns[i]} {
+				for word, want := range map[int]int{quorum.Majority: ns[i]/2 + 1, quorum.All: ns[i]} {
 					res, err := node(0).c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: word})
 					if err != nil || res.N != ns[i] || res.Acks < want {
 						t.Errorf("n %v, read by the %d.: r=%d heard %d of %d, %v", ns, i+1, word, res.Acks, res.N, err)
 					}
 				}
-				page, err := node(5).c.List(t.Context(), ListRequest{Bucket: "b", Limit: 10, R: All})
+				page, err := node(5).c.List(t.Context(), ListRequest{Bucket: "b", Limit: 10, R: quorum.All})
 				if err != nil || !slices.Equal(page.Keys, []string{"k"}) {
 					t.Errorf("n %v, listed by the %d.: %v, %v", ns, i+1, page, err)
 				}
@@ -96,11 +98,11 @@ func TestReadersMeetWritesWhileABucketsNChanges(t *testing.T) {
 				walk := e.Newest().Walk(e.Partition("b", key))
 				w.setFault(func(_, to int, endpoint string) *fault {
 					if endpoint == EndpointMerge && slices.Index(walk, w.nodes[to].id)%3 == i%3 {
-						return &fault{lost: true}
+						return &fault{Lost: true}
 					}
 					return nil
 				})
-				if _, err := w.put(w.nodes[walk[0][0]-1], PutRequest{Key: key, Write: value(key), W: Quorum, DW: AsW, R: Quorum}); err != nil {
+				if _, err := w.put(w.nodes[walk[0][0]-1], PutRequest{Key: key, Write: value(key), W: quorum.Majority, DW: quorum.AsW, R: quorum.Majority}); err != nil {
 					continue
 				}
 				acked++
@@ -111,7 +113,7 @@ func TestReadersMeetWritesWhileABucketsNChanges(t *testing.T) {
 					}
 					w.know(by)
 					for _, reader := range w.nodes {
-						got, err := reader.c.Get(t.Context(), GetRequest{Bucket: "b", Key: key, R: Quorum})
+						got, err := reader.c.Get(t.Context(), GetRequest{Bucket: "b", Key: key, R: quorum.Majority})
 						if err != nil || len(got.Object.Siblings) != 1 {
 							t.Fatalf("n %v, read by epoch %d at %d: %+v, %v", ns, r.Epoch(), reader.index, got, err)
 						}
@@ -145,9 +147,9 @@ func TestWriteGoesByTheNewNOfItsBucket(t *testing.T) {
 					node(0).begins = func() { w.know(settled) }
 				}
 				for i := 5 - full; i < 5; i++ {
-					node(i).full = ErrFull
+					node(i).full = replica.ErrFull
 				}
-				_, err := w.put(node(0), PutRequest{Key: "k", Write: value("v"), W: Quorum})
+				_, err := w.put(node(0), PutRequest{Key: "k", Write: value("v"), W: quorum.Majority})
 				synctest.Wait()
 				holders := 0
 				for i := range 5 {

@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/crdt"
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/peernet"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/ring"
@@ -20,7 +23,7 @@ import (
 )
 
 func (n *testNode) UpdateAsync(_ context.Context, k replica.Key, u replica.Update, applied func(Applied), done func(Applied, error)) (abandon func() bool) {
-	n.w.calling.Go(func() {
+	n.w.net.Go(func() {
 		if n.minting != nil {
 			n.minting()
 		}
@@ -104,7 +107,7 @@ func typedValue(objects ...vclock.Object) string {
 func (w *world) isolate(nodes ...*testNode) {
 	w.setFault(func(_, to int, _ string) *fault {
 		if slices.Contains(nodes, w.nodes[to]) {
-			return &fault{notSent: true}
+			return &fault{Down: true}
 		}
 		return nil
 	})
@@ -148,7 +151,7 @@ func TestARetriedIncrementCountsOnce(t *testing.T) {
 			req.Write.ID = vclock.WriteID{Key: [16]byte{1}, Client: true}
 			w.setFault(func(_, _ int, endpoint string) *fault {
 				if endpoint == EndpointMerge {
-					return &fault{refused: true}
+					return &fault{Err: peernet.ErrStopping}
 				}
 				return nil
 			})
@@ -188,7 +191,7 @@ func TestAnIncrementThatAFullStoreRefusedIsNotRemembered(t *testing.T) {
 			w.changed(own[0], increment(1), "1")
 			req := increment(50)
 			req.Write.ID = vclock.WriteID{Key: [16]byte{1}, Client: true}
-			setFull(ErrFull)
+			setFull(replica.ErrFull)
 			if _, err := w.change(own[0], req); (err == nil) != (fullNodes == 1) { // the next primary coordinates, if it can
 				t.Fatalf("%d full nodes: %v", fullNodes, err)
 			}
@@ -220,8 +223,7 @@ func TestACoordinatorRecognisesALateRetry(t *testing.T) {
 	})
 }
 
-// With all primaries down, a fallback applies changes to its hint. A delete could not know what it deletes, and neither could a
-// removal in a session that has seen more.
+// With all primaries down, a fallback applies changes to its hint. A removal could not know what it removes, even if R hints answer.
 func TestChangesWithoutPrimaries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 5)
@@ -234,12 +236,24 @@ func TestChangesWithoutPrimaries(t *testing.T) {
 		refused := func(req ChangeRequest) {
 			t.Helper()
 			_, err := w.change(other, req)
-			if q, ok := errors.AsType[*QuorumError](err); !ok || q.Kind != Unavailable || q.Outcome != None {
+			if q, ok := errors.AsType[*peer.QuorumError](err); !ok || q.Cause != peer.CauseUnavailable || q.Outcome != peer.None {
 				t.Fatalf("got %v, want a refusal", err)
 			}
 		}
-		refused(sloppy(changeOf(crdt.Delete(crdt.Document), nil)))
-		w.changed(other, sloppy(changeOf(crdt.ParsePatch([]byte(`{"eggs":6}`)))), `{"eggs":6}`)
+		for range 2 { // without hints, and with them
+			for _, r := range []int{1, 2} {
+				for _, req := range []ChangeRequest{
+					changeOf(crdt.Delete(crdt.Document), nil), changeOf(crdt.ParsePatch([]byte(`{"milk":null}`))),
+					changeOf(crdt.ParseValue(crdt.Document, []byte(`{}`))),
+				} {
+					req.R, req.W = r, r
+					refused(sloppy(req))
+				}
+			}
+			if res := w.changed(other, sloppy(changeOf(crdt.ParsePatch([]byte(`{"eggs":6}`)))), `{"eggs":6}`); !res.Degraded {
+				t.Error("a change that heard no primary is not degraded")
+			}
+		}
 
 		removal, add := sloppy(changeOf(crdt.ParsePatch([]byte(`{"milk":null}`)))), sloppy(changeOf(crdt.ParsePatch([]byte(`{"tea":2}`))))
 		removal.InSession, removal.Hears, add.InSession, add.Hears = true, session.Majority, true, session.Majority
@@ -249,6 +263,51 @@ func TestChangesWithoutPrimaries(t *testing.T) {
 			t.Errorf("together: %s", got)
 		}
 	})
+}
+
+// One primary is left, and another node forwards to it. The changes go on, and their results say that the read fell short.
+func TestAChangeWhoseReadFellShortIsDegraded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 4)
+		own, other := w.primaries("k")
+		if w.changed(other, changeOf(crdt.ChangeSet([]string{"milk", "tea"}, nil)), `["milk","tea"]`).Degraded {
+			t.Error("degraded while all nodes are up")
+		}
+		w.setDown(own[1], true)
+		w.setDown(own[2], true)
+		removal, add := changeOf(crdt.ChangeSet(nil, []string{"milk"})), changeOf(crdt.ChangeSet([]string{"jam"}, nil))
+		removal.Sloppy, add.Sloppy, add.R = true, true, quorum.All
+		if !w.changed(other, removal, `["tea"]`).Degraded || !w.changed(other, add, `["jam","tea"]`).Degraded {
+			t.Error("a result is not degraded")
+		}
+	})
+}
+
+// A primary is cut off, and learns that during the read before a write. It may have chosen a stand-in before.
+func TestANodeThatWasJustCutOffStoresNothing(t *testing.T) {
+	for _, nodes := range []int{3, 4} {
+		for _, typed := range []bool{true, false} {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, nodes)
+				own, _ := w.primaries("k")
+				w.setDown(own[2], nodes == 4)
+				w.isolate(slices.DeleteFunc(slices.Clone(w.nodes), func(n *testNode) bool { return n == own[0] })...)
+				req := increment(1)
+				req.Sloppy, req.Write.ID = true, vclock.WriteID{Key: [16]byte{1}, Client: true}
+				var err error
+				if typed {
+					_, err = w.change(own[0], req)
+				} else {
+					_, err = own[0].c.Put(t.Context(), PutRequest{
+						Bucket: "b", Key: "k", Write: vclock.Write{Value: []byte("v"), ID: req.Write.ID}, W: 2, R: 2, Sloppy: true,
+					})
+				}
+				if q, ok := errors.AsType[*peer.QuorumError](err); !ok || q.Outcome != peer.None || !own[0].copyOf(own[0].key("k")).Object.IsZero() {
+					t.Errorf("%d nodes, typed %v: %v, and the node holds %+v", nodes, typed, err, own[0].copyOf(own[0].key("k")).Object)
+				}
+			})
+		}
+	}
 }
 
 // A change has read a value and is held up. The key is deleted, and its tombstone reaped. The old read must not bring the value back.
@@ -284,7 +343,7 @@ func TestAPrimaryInAnEarlierRoundDoesNotBlockChanges(t *testing.T) {
 			n.rounds[n.stored(n.key("k")).Partition] = 1
 		}
 		time.Sleep(time.Minute) // the suspicions end
-		alone.R = All
+		alone.R = quorum.All
 		if res := w.changed(own[0], alone, "2"); res.Coordinator != own[2].id {
 			t.Errorf("%v has coordinated", res.Coordinator)
 		}
@@ -312,14 +371,17 @@ func TestAForwardedChangeKeepsItsRefusal(t *testing.T) {
 }
 
 func FuzzDecodeChange(f *testing.F) {
-	seed := putMessage{late: true, req: PutRequest{Bucket: "b", Key: "k", W: 2, typed: &typedWrite{
+	seed := putMessage{late: true, degraded: true, req: PutRequest{Bucket: "b", Key: "k", W: 2, typed: &typedWrite{
 		change: increment(3).Write.Change, inSession: true, hears: session.All, seen: []session.Name{{Key: 1, Actor: 2, Counter: 3, Late: 1}},
 	}}}
-	_, body := seed.forwarding(testScope("b", "k"))
-	if m, err := decodeChange(body, testScope); err != nil || !reflect.DeepEqual(m.req.typed, seed.req.typed) {
-		f.Fatalf("decoded as %+v, %v", m.req.typed, err)
+	for keep, head := range map[bool]byte{false: 0x96, true: 0x97} { // release 0.3 reads an array of 6
+		seed.req.typed.keepExpiry = keep
+		_, body := seed.forwarding(testScope("b", "k"))
+		if m, err := decodeChange(body, testScope); err != nil || !reflect.DeepEqual(m.req.typed, seed.req.typed) || body[0] != head {
+			f.Fatalf("%x decoded as %+v, %v", body, m.req.typed, err)
+		}
+		f.Add(body)
 	}
-	f.Add(body)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := decodeChange(b, testScope)
 		if err != nil {
@@ -339,7 +401,10 @@ func TestAChangePassesAnOlderPrimaryBy(t *testing.T) {
 		defer w.close()
 		own, other := w.primaries("k")
 		w.setFault(func(_, to int, endpoint string) *fault {
-			return &fault{unknown: endpoint == EndpointChange && to != own[2].index}
+			if endpoint == EndpointChange && to != own[2].index {
+				return &fault{Err: peernet.ErrOlder}
+			}
+			return nil
 		})
 		if res, err := w.change(other, increment(1)); err != nil || res.Coordinator != own[2].id {
 			t.Errorf("coordinated by %v, %v", res.Coordinator, err)

@@ -13,8 +13,9 @@ import (
 const EndpointChange = "kv.change"
 
 const (
-	nameFields = 4
-	maxNames   = 4096 // of a session, for one key
+	changeFields = 6 // without keepExpiry, which is written only if it is set: release 0.3 refuses a message with that field
+	nameFields   = 4
+	maxNames     = 4096 // of a session, for one key
 )
 
 // forwarding returns the endpoint and the body that forward a write.
@@ -25,7 +26,11 @@ func (m *putMessage) forwarding(s vclock.Scope) (endpoint string, body []byte) {
 	}
 	e := wire.NewEncoder()
 	defer e.Free()
-	e.Array(6)
+	if t.keepExpiry {
+		e.Array(changeFields + 1)
+	} else {
+		e.Array(changeFields)
+	}
 	e.Uint(messageVersion)
 	e.Raw(m.encode(s))
 	e.Raw(t.change.Encode())
@@ -38,12 +43,18 @@ func (m *putMessage) forwarding(s vclock.Scope) (endpoint string, body []byte) {
 		e.Uint(n.Counter)
 		e.Uint(uint64(n.Late))
 	}
+	if t.keepExpiry {
+		e.Bool(true)
+	}
 	return EndpointChange, e.Copy()
 }
 
 func decodeChange(b []byte, scope func(bucket, key string) vclock.Scope) (putMessage, error) {
 	d := wire.NewDecoder(b)
-	open(d, 6)
+	fields := d.Array(changeFields + 1)
+	if fields < changeFields || d.Uint() != messageVersion {
+		d.Fail("unknown version")
+	}
 	put, change := d.Raw(len(b)), d.Raw(len(b))
 	t := &typedWrite{inSession: d.Bool(), hears: session.Hears(d.Count(int(session.All)))}
 	n := d.Array(nameFields * maxNames)
@@ -53,6 +64,7 @@ func decodeChange(b []byte, scope func(bucket, key string) vclock.Scope) (putMes
 	for i := 0; i < n/nameFields && d.Err() == nil; i++ {
 		t.seen = append(t.seen, session.Name{Key: d.Uint(), Actor: d.Uint(), Counter: d.Uint(), Late: d.Count(max(ring.MaxN, session.OnlyHints))})
 	}
+	t.keepExpiry = fields > changeFields && d.Bool()
 	if err := d.Done(); err != nil {
 		return putMessage{}, err
 	}

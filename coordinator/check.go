@@ -74,7 +74,7 @@ func (c *Coordinator) check(ctx context.Context, read finishedRead) (out stalene
 	}
 	r := e.Reading()
 	k := replica.Key{Partition: r.Partition(read.req.Bucket, read.req.Key), Bucket: read.req.Bucket, Key: read.req.Key}
-	out.R = c.originOf(e, c.deps.Self).readQuorum(r, k.Partition, read.req.R, 0).r
+	out.R = c.originOf(e, c.deps.Self).Read(r, k.Partition, read.req.R, 0).R
 	var known vclock.Digest
 	if !read.merged.IsZero() {
 		known = read.merged.Digest(k.Bucket, k.Key)

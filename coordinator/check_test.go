@@ -21,7 +21,7 @@ func checked(t *testing.T, late time.Duration) (w *world, own []*testNode) {
 	}
 	w.setFault(func(_, to int, endpoint string) *fault {
 		if to == own[2].index && endpoint == EndpointMerge {
-			return &fault{delay: late}
+			return &fault{Delay: late}
 		}
 		return nil
 	})
@@ -126,7 +126,7 @@ func TestAReadIsUndecidedWithoutTheCoordinator(t *testing.T) {
 		time.Sleep(5 * time.Millisecond)
 		w.setFault(func(_, _ int, endpoint string) *fault {
 			if endpoint == EndpointAnswered {
-				return &fault{notSent: true}
+				return &fault{Down: true}
 			}
 			return nil
 		})

@@ -112,7 +112,7 @@ func TestACutOffAttemptLosesToALaterDeleteUnderLWW(t *testing.T) {
 				via := func(at, without int, acked bool, write vclock.Write) {
 					t.Helper()
 					w.setFault(func(_, to int, endpoint string) *fault {
-						return &fault{notSent: to == own[without].index || !acked && endpoint != EndpointRead}
+						return &fault{Down: to == own[without].index || !acked && endpoint != EndpointRead}
 					})
 					if _, err := w.put(own[at], PutRequest{Key: "k", Write: write, W: 2, R: 2}); (err == nil) != acked {
 						t.Fatalf("setup: acknowledged should be %v: %v", acked, err)

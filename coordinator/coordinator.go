@@ -25,6 +25,7 @@ type Coordinator struct {
 	load     load
 	receipts crdt.Memory // of the typed writes that this node has applied
 	samples  samples
+	owners   owners
 
 	closing context.Context // ends background work
 	stop    context.CancelFunc

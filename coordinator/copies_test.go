@@ -26,7 +26,7 @@ func TestAReplacingCopyDoesNotComeBack(t *testing.T) {
 				}
 				w.setFault(func(_, to int, endpoint string) *fault {
 					if behind && endpoint == EndpointMerge && to == own[1].index {
-						return &fault{lost: true}
+						return &fault{Lost: true}
 					}
 					return nil
 				})
@@ -37,9 +37,9 @@ func TestAReplacingCopyDoesNotComeBack(t *testing.T) {
 				w.setFault(func(from, to int, endpoint string) *fault {
 					switch {
 					case endpoint == EndpointMerge:
-						return &fault{lost: true}
+						return &fault{Lost: true}
 					case from == own[2].index || to == own[2].index: // a little slower than the other one
-						return &fault{delay: 10 * time.Millisecond}
+						return &fault{Delay: 10 * time.Millisecond}
 					}
 					return nil
 				})
@@ -99,7 +99,7 @@ func TestACopyDoesNotComeBackAfterManyRequests(t *testing.T) {
 				lost := func(f func(from, to int) bool) {
 					w.setFault(func(from, to int, endpoint string) *fault {
 						if endpoint == EndpointMerge && f(from, to) {
-							return &fault{lost: true}
+							return &fault{Lost: true}
 						}
 						return nil
 					})

@@ -8,9 +8,10 @@
 //
 // While members change, several epochs of the layout live: a write needs its quorum in the ring of each, and holds its
 // snapshot of them until nothing of it can be stored or sent any more (operation); a read goes by one ring.
-// With several regions, regions.go chooses the primaries that count in a ring.
+// With several regions, package quorum chooses the primaries that count in a ring.
 //
 // Replica requests need no goroutine: their answers are fed to the one of the client's request, or to the one that goes on
 // with a write after its client was answered. Requests of other nodes are answered where they are read, if nothing about
-// them is out of the ordinary (replica.go). The repair workers are stopped, and waited for, by Close.
+// them is out of the ordinary (replica.go). The writes of a group share a goroutine until one is slow (crew.go).
+// The repair workers are stopped, and waited for, by Close.
 package coordinator

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -16,7 +17,7 @@ import (
 const epochTries = 3
 
 func notReady() error {
-	return &QuorumError{Kind: NotReady, Outcome: None, Reason: "this node does not know the cluster's layout yet"}
+	return &peer.QuorumError{Cause: peer.CauseNotReady, Outcome: peer.None, Reason: "this node does not know the cluster's layout yet"}
 }
 
 func (c *Coordinator) epochs() (*ring.Epochs, error) {
@@ -96,28 +97,28 @@ func stays(e *ring.Epochs, id ring.NodeID) bool {
 }
 
 // newCore is the core of a write to partition p that needs its quorums in the given rings.
-func newCore(rings []*ring.Ring, p int, o origin, req PutRequest) *putCore {
+func newCore(rings []*ring.Ring, p int, o quorum.Origin, req PutRequest) *putCore {
 	var buf [4][]ring.NodeID
 	groups := buf[:0]
 	for _, r := range rings {
 		groups = append(groups, r.Primaries(p))
 	}
-	goal := putGoal{req.W, req.DW, req.PW}
+	goal := quorum.Goal{W: req.W, DW: req.DW, PW: req.PW}
 	core := newPutCore(goal, groups...)
 	for g, r := range rings {
-		core.groups[g].regional = o.writeQuorums(r, p, goal)
+		core.groups[g].regional = o.Writes(r, p, goal)
 	}
 	return core
 }
 
 // refuser finds the node that refused a request because it was made for another epoch.
 func refuser(err error) (id ring.NodeID, refused bool) {
-	q, ok := errors.AsType[*QuorumError](err)
+	q, ok := errors.AsType[*peer.QuorumError](err)
 	if !ok {
 		return id, false
 	}
 	for i := range q.Replicas {
-		if q.Replicas[i].Outcome == wordEpoch {
+		if q.Replicas[i].Outcome == peer.WordEpoch {
 			return q.Replicas[i].Node, true
 		}
 	}

@@ -36,7 +36,7 @@ func TestReaderThatIsBehindReadsAgain(t *testing.T) {
 		c.gone.unlearn.Store(true)
 		start := time.Now()
 		_, err := c.get(c.gone, c.key, 3)
-		if q := quorumError(t, err); q.Kind != Unavailable || time.Since(start) > peer.LearnTimeout {
+		if q := quorumError(t, err); q.Cause != peer.CauseUnavailable || time.Since(start) > peer.LearnTimeout {
 			t.Errorf("%+v after %v", q, time.Since(start))
 		}
 	})
@@ -98,7 +98,7 @@ func TestReplicaThatIsBehindLearnsFirst(t *testing.T) {
 		}
 		c.loseWrites(c.stay[1]) // so that the one that cannot learn is waited for
 		_, err := c.write(c.stay[0], PutRequest{})
-		if q := quorumError(t, err); q.Outcome != Indeterminate || q.Acked != 1 {
+		if q := quorumError(t, err); q.Outcome != peer.Indeterminate || q.Acked != 1 {
 			t.Errorf("%+v", q)
 		}
 		if len(c.gained.values(c.key)) != 1 {
@@ -133,7 +133,7 @@ func TestForwarderThatIsBehind(t *testing.T) {
 		c.know(c.live(1, old), c.nodes[7])
 		c.nodes[7].unlearn.Store(true)
 		_, err := c.write(c.nodes[7], PutRequest{})
-		if q := quorumError(t, err); q.Outcome != None {
+		if q := quorumError(t, err); q.Outcome != peer.None {
 			t.Errorf("%+v", q)
 		}
 	})
@@ -187,7 +187,7 @@ func TestReadersGoOverBeforeTheOldEpochEnds(t *testing.T) {
 			synctest.Wait()
 			c.setFault(func(_, to int, endpoint string) *fault {
 				if to == b.index && endpoint == EndpointRead {
-					return &fault{lost: true}
+					return &fault{Lost: true}
 				}
 				return nil
 			})
@@ -243,7 +243,7 @@ func TestFrozenNodeThatIsNoMemberReadsNothingOld(t *testing.T) {
 				synctest.Wait()
 				c.setFault(func(_, to int, endpoint string) *fault {
 					if to == b.index && endpoint == EndpointRead {
-						return &fault{lost: true}
+						return &fault{Lost: true}
 					}
 					return nil
 				})

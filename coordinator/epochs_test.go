@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -91,7 +92,7 @@ func newChange(t *testing.T) *change {
 func (c *change) loseWrites(nodes ...*testNode) {
 	c.setFault(func(_, to int, endpoint string) *fault {
 		if (endpoint == EndpointMerge || endpoint == EndpointHint) && slices.Contains(nodes, c.nodes[to]) {
-			return &fault{lost: true}
+			return &fault{Lost: true}
 		}
 		return nil
 	})
@@ -116,7 +117,7 @@ func TestWriteNeedsItsQuorumInBothEpochs(t *testing.T) {
 			c.loseWrites(lost...)
 			_, err := c.write(a, PutRequest{})
 			q := quorumError(t, err)
-			if q.Kind != Timeout || q.Acked != 1 || q.Required != 2 || q.N != 3 || q.Outcome != Indeterminate {
+			if q.Cause != peer.CauseTimeout || q.Acked != 1 || q.Required != 2 || q.N != 3 || q.Outcome != peer.Indeterminate {
 				t.Errorf("%s: %+v", name, q)
 			}
 		}
@@ -161,10 +162,10 @@ func TestGoalsInTwoEpochs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newChange(t)
 		defer c.close()
-		c.gained.full = ErrFull
-		for _, outcome := range []Outcome{Indeterminate, None} { // the second is refused before it is minted
+		c.gained.full = replica.ErrFull
+		for _, outcome := range []peer.Outcome{peer.Indeterminate, peer.None} { // the second is refused before it is minted
 			_, err := c.write(c.stay[0], PutRequest{W: 3})
-			if q := quorumError(t, err); q.Parameter != "w" || q.Kind != Full || q.Outcome != outcome {
+			if q := quorumError(t, err); q.Parameter != "w" || q.Cause != peer.CauseFull || q.Outcome != outcome {
 				t.Errorf("w=3 with a full new owner: %+v", q)
 			}
 		}
@@ -184,7 +185,7 @@ func TestGoalsInTwoEpochs(t *testing.T) {
 		c.setDown(c.gained, true)
 		for _, req := range []PutRequest{{W: 3}, {W: 2, PW: 3, Sloppy: true}} {
 			_, err := c.write(c.stay[0], req)
-			if q := quorumError(t, err); q.Outcome != None || q.Kind != Unavailable || q.Acked != 0 {
+			if q := quorumError(t, err); q.Outcome != peer.None || q.Cause != peer.CauseUnavailable || q.Acked != 0 {
 				t.Errorf("%+v with the new owner down: %+v", req, q)
 			}
 		}
@@ -224,7 +225,7 @@ func TestRemovedOwnerIsNotAsked(t *testing.T) {
 		}
 		c.know(e)
 		_, err = c.write(c.stay[0], PutRequest{W: 3})
-		if q := quorumError(t, err); q.Outcome != None {
+		if q := quorumError(t, err); q.Outcome != peer.None {
 			t.Errorf("%+v", q)
 		}
 		if res, err := c.write(c.stay[0], PutRequest{W: 3, Sloppy: true}); err != nil || c.hinted(c.gone, c.key) != 1 {
@@ -316,7 +317,7 @@ func TestMemberThatLeavesTakesNoHints(t *testing.T) {
 		w.setDown(other, true)
 		before := hints(leaver)
 		_, err := put(leaver, PutRequest{W: 1})
-		if q := quorumError(t, err); q.Kind != Unavailable || q.Outcome != None || hints(leaver) != before {
+		if q := quorumError(t, err); q.Cause != peer.CauseUnavailable || q.Outcome != peer.None || hints(leaver) != before {
 			t.Errorf("%+v: %d hints on who leaves", q, hints(leaver))
 		}
 		got, err := w.nodes[4].c.Get(t.Context(), GetRequest{Bucket: "b", Key: key, R: 1, Sloppy: true})
@@ -385,15 +386,15 @@ func TestFrozenCoordinator(t *testing.T) {
 						}
 					}
 				}
-				return &fault{delay: 300 * time.Millisecond}
+				return &fault{Delay: 300 * time.Millisecond}
 			})
 			a.unlearn.Store(!learns)
 			start := time.Now()
 			res, err := c.write(a, PutRequest{})
-			switch q, failed := err.(*QuorumError); {
+			switch q, failed := err.(*peer.QuorumError); {
 			case learns && (err != nil || res.Acks < 2):
 				t.Errorf("%+v, %v", res, err)
-			case !learns && (!failed || q.Outcome != Indeterminate || !strings.Contains(q.Reason, "members have changed")):
+			case !learns && (!failed || q.Outcome != peer.Indeterminate || !strings.Contains(q.Reason, "members have changed")):
 				t.Errorf("%v", err)
 			}
 			if time.Since(start) >= 2*time.Second {
@@ -431,7 +432,7 @@ func TestWriteThatSettlesMeanwhileIsNotAcknowledged(t *testing.T) {
 		b.merging = func() { c.know(c.live(2, c.old, c.next), b) }
 		m := mergeMessage{epoch: 1, bucket: "b", key: c.key, object: vclock.Object{}}
 		_, err := b.c.serveMerge(t.Context(), c.stay[0].id, m.encode())
-		if f := classify(err); f.word != wordEpoch {
+		if f := classify(err); f.word != peer.WordEpoch {
 			t.Errorf("%v", err)
 		}
 	})
@@ -450,9 +451,9 @@ func TestOperationsEndOnce(t *testing.T) {
 			"slow":     {func(c *change) { c.setFault(slowTo(c.gone, time.Second)) }, 0, false, time.Second},
 			"lost":     {func(c *change) { c.loseWrites(c.gone) }, 0, false, 10 * time.Second},
 			"down":     {func(c *change) { c.setDown(c.stay[1], true); c.setDown(c.gone, true) }, 0, false, 0},
-			"refused":  {func(c *change) { c.stay[0].full = ErrFull }, 0, false, 0},
+			"refused":  {func(c *change) { c.stay[0].full = replica.ErrFull }, 0, false, 0},
 			"siblings": {func(c *change) { c.stay[0].full = vclock.ErrSiblings }, 0, false, 0},
-			"unsure":   {func(c *change) { c.stay[0].full = ErrUncertain }, 0, false, 0},
+			"unsure":   {func(c *change) { c.stay[0].full = replica.ErrUncertain }, 0, false, 0},
 			"time out": {func(c *change) { c.loseWrites(c.stay[1], c.gone, c.gained) }, 0, false, 12 * time.Second},
 			"cancel":   {func(c *change) { c.loseWrites(c.stay[1], c.gone) }, 100 * time.Millisecond, false, 11 * time.Second},
 			"close":    {func(c *change) { c.loseWrites(c.gone) }, 0, true, 0},
@@ -475,7 +476,7 @@ func TestOperationsEndOnce(t *testing.T) {
 			ctx, stop := context.WithTimeout(ctx, 2*time.Second)
 			_, _ = c.stay[0].c.Put(ctx, PutRequest{Bucket: "b", Key: c.key, Write: value("v"), W: 2, R: 2})
 			if tc.stop {
-				c.hangUp() // as the transport is closed first
+				c.net.HangUp() // as the transport is closed first
 				c.stay[0].c.Close()
 				c.stay[0].closed = true
 			}
@@ -504,7 +505,7 @@ func TestOperationsEndOnce(t *testing.T) {
 func slowTo(n *testNode, d time.Duration) func(_, to int, _ string) *fault {
 	return func(_, to int, _ string) *fault {
 		if to == n.index {
-			return &fault{delay: d}
+			return &fault{Delay: d}
 		}
 		return nil
 	}

@@ -40,7 +40,7 @@ func expiryDuringReaping(t *testing.T, seed uint64) (answered, failed int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.setFault(func(_, to int, e string) *fault { return &fault{lost: e == EndpointMerge && to == own[0].index} })
+	w.setFault(func(_, to int, e string) *fault { return &fault{Lost: e == EndpointMerge && to == own[0].index} })
 	expiry := time.Now().Add(ms(rnd, 400) + time.Millisecond)
 	brief.Expiry, brief.Context = expiry.UnixMilli(), first.Object.Answer(0, lww).Context
 	res, err := w.put(own[1], PutRequest{Key: "k", Write: brief})
@@ -49,7 +49,7 @@ func expiryDuringReaping(t *testing.T, seed uint64) (answered, failed int) {
 	}
 	seen := session.Session{}.With(session.Session{}.After(session.Answer{Key: keyOf("k"), Object: res.Object, Late: res.Late}))
 	w.setFault(func(int, int, string) *fault {
-		return &fault{delay: ms(net, 2) * time.Duration(net.IntN(900)), lostReply: net.IntN(20) == 0}
+		return &fault{Delay: ms(net, 2) * time.Duration(net.IntN(900)), Broken: net.IntN(20) == 0}
 	})
 	var all sync.WaitGroup
 	var mu sync.Mutex

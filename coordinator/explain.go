@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/internal/wire"
@@ -86,7 +87,7 @@ func (c *Coordinator) explainLocal(bucket, key string) (Explanation, error) {
 	got, err := c.deps.Local.Get(k)
 	x := Explanation{Epoch: e.Base().Epoch(), Round: got.Round, Copy: holding(got)}
 	if err != nil {
-		if classify(err).word != wordCorrupt {
+		if classify(err).word != peer.WordCorrupt {
 			return x, err
 		}
 		x.Copy = Holding{Found: true, Damaged: true}

@@ -24,7 +24,7 @@ func (w World) SetAhead(i int, d time.Duration) { w.w.nodes[i].ahead = d }
 func (w World) LoseMergesTo(i int) {
 	w.w.setFault(func(_, to int, endpoint string) *fault {
 		if to == i && endpoint == EndpointMerge {
-			return &fault{lost: true}
+			return &fault{Lost: true}
 		}
 		return nil
 	})

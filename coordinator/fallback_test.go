@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -21,7 +22,7 @@ func TestSilentPeerIsJudgedDownAndHinted(t *testing.T) {
 		own, _ := w.primaries("k")
 		w.setFault(func(_, to int, _ string) *fault {
 			if to == own[1].index || to == own[2].index {
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			}
 			return nil
 		})
@@ -41,7 +42,7 @@ func TestSilentPeerIsJudgedDownAndHinted(t *testing.T) {
 			t.Fatal("each of the two must have a hint")
 		}
 		_, err := w.put(own[0], PutRequest{Key: "k", Write: value("x")})
-		if q := quorumError(t, err); q.Kind != Unavailable || q.Outcome != None {
+		if q := quorumError(t, err); q.Cause != peer.CauseUnavailable || q.Outcome != peer.None {
 			t.Fatalf("strict: %+v", q)
 		}
 		w.setFault(nil)
@@ -59,12 +60,12 @@ func TestSlowPrimaryGetsNoStandIn(t *testing.T) {
 		own, _ := w.primaries("k")
 		w.setFault(func(_, to int, endpoint string) *fault {
 			if endpoint == EndpointMerge && (to == own[1].index || to == own[2].index) {
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			}
 			return nil
 		})
 		_, err := w.put(own[0], PutRequest{Key: "k", Write: value("v"), Sloppy: true})
-		if q := quorumError(t, err); q.Kind != Timeout || q.Acked != 1 {
+		if q := quorumError(t, err); q.Cause != peer.CauseTimeout || q.Acked != 1 {
 			t.Fatalf("%+v", q)
 		}
 		if w.hinted(own[1], "k")+w.hinted(own[2], "k") != 0 {
@@ -76,8 +77,8 @@ func TestSlowPrimaryGetsNoStandIn(t *testing.T) {
 func TestPrimaryAndStandInCountOnce(t *testing.T) {
 	w := newWorld(t, 5)
 	walk := w.ring.Walk(0)
-	c := newPutCore(putGoal{w: 2}, walk[:3])
-	c.addFailure(destination{node: walk[0]}, failure{word: wordDown})
+	c := newPutCore(quorum.Goal{W: 2}, walk[:3])
+	c.addFailure(destination{node: walk[0]}, failure{word: peer.WordDown})
 	c.setStandIn(0, 0, walk[3])
 	c.addAck(destination{walk[3], walk[0]}, true)
 	c.addAck(destination{node: walk[0]}, true) // late, but alive
@@ -199,7 +200,7 @@ func TestSilentPrimaryGetsAHintAfterTheAnswer(t *testing.T) {
 		own, _ := w.primaries("k")
 		w.setFault(func(_, to int, _ string) *fault {
 			if to == own[2].index {
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			}
 			return nil
 		})
@@ -316,7 +317,7 @@ func TestAReadByHintsHearsEveryPrimary(t *testing.T) {
 		}
 		w.setFault(func(_, to int, _ string) *fault {
 			if to == own[0].index {
-				return &fault{delay: 10 * time.Millisecond}
+				return &fault{Delay: 10 * time.Millisecond}
 			}
 			return nil
 		})
@@ -420,7 +421,7 @@ func TestAReadDoesNotWaitForEverForAHint(t *testing.T) {
 		stalled := w.ring.Walk(own[0].key("k").Partition)[4][0] - 1
 		w.setFault(func(_, to int, endpoint string) *fault {
 			if to == int(stalled) && endpoint == EndpointRead {
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			}
 			return nil
 		})

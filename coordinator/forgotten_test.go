@@ -153,7 +153,7 @@ func TestAContextHandsOnWhatOneReplicaNoted(t *testing.T) {
 		x := k.update(a, 1)
 		k.setFault(func(_, _ int, endpoint string) *fault {
 			if endpoint == EndpointMerge {
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			}
 			return nil
 		})
@@ -240,9 +240,9 @@ func TestARetryThatOnlyItsFirstReadFindsKeepsAnAcknowledgedWrite(t *testing.T) {
 		w.setFault(func(from, to int, endpoint string) *fault {
 			switch {
 			case from == a.index && endpoint == EndpointMerge:
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			case from == edge.index && (endpoint == EndpointMerge || to == c.index):
-				return &fault{delay: 50 * time.Millisecond}
+				return &fault{Delay: 50 * time.Millisecond}
 			}
 			return nil
 		})

@@ -5,6 +5,10 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/peernet"
+	"github.com/dunlindb/dunlin/internal/replica"
 )
 
 func TestForwardIsRepeatedOnlyWhenCertainlyNotDone(t *testing.T) {
@@ -12,7 +16,7 @@ func TestForwardIsRepeatedOnlyWhenCertainlyNotDone(t *testing.T) {
 		w := newWorld(t, 5)
 		defer w.close()
 		own, other := w.primaries("k")
-		for _, refusal := range []*fault{{notSent: true}, {refused: true}} {
+		for _, refusal := range []*fault{{Down: true}, {Err: peernet.ErrStopping}} {
 			w.setFault(func(from, to int, endpoint string) *fault {
 				f := refusal
 				if endpoint == EndpointPut {
@@ -27,13 +31,13 @@ func TestForwardIsRepeatedOnlyWhenCertainlyNotDone(t *testing.T) {
 		}
 		w.setFault(func(from, to int, endpoint string) *fault {
 			if endpoint == EndpointPut {
-				return &fault{lostReply: true}
+				return &fault{Broken: true}
 			}
 			return nil
 		})
 		w.takeCalls()
 		q := quorumError(t, func() error { _, err := w.put(other, PutRequest{Key: "k", Write: value("v2")}); return err }())
-		if q.Outcome != Indeterminate {
+		if q.Outcome != peer.Indeterminate {
 			t.Fatalf("outcome %q", q.Outcome)
 		}
 		forwards := 0
@@ -57,15 +61,15 @@ func TestFullPrimaryLetsAnotherCoordinate(t *testing.T) {
 		w := newWorld(t, 5)
 		defer w.close()
 		own, other := w.primaries("k")
-		own[0].full = ErrFull
+		own[0].full = replica.ErrFull
 		for _, n := range []*testNode{own[0], other} {
 			if res, err := w.put(n, PutRequest{Key: "k", Write: value("v")}); err != nil || res.Coordinator == own[0].id {
 				t.Fatalf("%+v, %v", res, err)
 			}
 		}
-		own[1].full, own[2].full = ErrFull, ErrFull
+		own[1].full, own[2].full = replica.ErrFull, replica.ErrFull
 		_, err := w.put(other, PutRequest{Key: "k", Write: value("v")})
-		if q := quorumError(t, err); q.Kind != Full || q.Outcome != None {
+		if q := quorumError(t, err); q.Cause != peer.CauseFull || q.Outcome != peer.None {
 			t.Fatalf("%+v", q)
 		}
 	})
@@ -79,7 +83,7 @@ func TestForwardToAFrozenPrimary(t *testing.T) {
 			frozen := other.c.peers.Nearest(w.first, w.ring.Primaries(other.key("k").Partition))[0]
 			w.setFault(func(_, to int, _ string) *fault {
 				if w.nodes[to].id == frozen {
-					return &fault{lost: true}
+					return &fault{Lost: true}
 				}
 				return nil
 			})
@@ -96,7 +100,7 @@ func TestForwardToAFrozenPrimary(t *testing.T) {
 			case withID && err != nil:
 				t.Errorf("with a client's id: %v", err)
 			case !withID:
-				if q := quorumError(t, err); q.Outcome != Indeterminate {
+				if q := quorumError(t, err); q.Outcome != peer.Indeterminate {
 					t.Errorf("%+v", q)
 				}
 			}
@@ -114,14 +118,14 @@ func TestLaterTryDoesNotSpeakForAnEarlierOne(t *testing.T) {
 		w.setFault(func(_, to int, endpoint string) *fault {
 			if w.nodes[to].id == first && endpoint == EndpointPut {
 				w.down[first] = true // from now on, for everybody
-				return &fault{lostReply: true}
+				return &fault{Broken: true}
 			}
 			return nil
 		})
 		req := PutRequest{Key: "k", Write: value("v"), W: 3}
 		req.Write.ID = clientID(1)
 		_, err := w.put(other, req)
-		if q := quorumError(t, err); q.Outcome != Indeterminate {
+		if q := quorumError(t, err); q.Outcome != peer.Indeterminate {
 			t.Fatalf("%+v", q)
 		}
 		synctest.Wait()

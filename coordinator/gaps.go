@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
@@ -32,6 +31,9 @@ func (g *gaps) vouches(p int, alone bool) bool {
 
 // note adds what is wrong with this node's copies of a bucket's partitions now.
 func (g *gaps) note(l Store, bucket string, partitions []int) {
+	if l.Whole() {
+		return
+	}
 	for _, p := range partitions {
 		incomplete, behind := l.Gaps(p, bucket)
 		if incomplete {
@@ -84,12 +86,4 @@ func decodeListGaps(b []byte) (listReply, error) {
 	reply, err := decodeListReply(listed)
 	reply.gaps = g
 	return reply, err
-}
-
-func (c *Coordinator) serveListGaps(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
-	reply, err := c.listFor(ctx, from, body, true)
-	if err != nil {
-		return nil, err
-	}
-	return reply.gaps.encode(reply), nil
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/session"
 
@@ -29,7 +30,7 @@ func stale(w *world, key string) []*testNode {
 	behind := own[2].index
 	w.setFault(func(_, to int, endpoint string) *fault {
 		if to == behind && endpoint == EndpointMerge {
-			return &fault{notSent: true}
+			return &fault{Down: true}
 		}
 		return nil
 	})
@@ -109,7 +110,7 @@ func TestSlowReplicaIsHedged(t *testing.T) {
 					slow = to
 				}
 				if to == slow {
-					return &fault{lost: true}
+					return &fault{Lost: true}
 				}
 				return nil
 			})
@@ -132,17 +133,17 @@ func TestReadFailsEarlyAndSaysWho(t *testing.T) {
 		w.setDown(own[1], true)
 		w.setFault(func(_, to int, _ string) *fault {
 			if to == own[2].index {
-				return &fault{notSent: true}
+				return &fault{Down: true}
 			}
 			return nil
 		})
 		_, err := w.get(own[0], "k", 2)
 		q := quorumError(t, err)
-		if q.Kind != Unavailable || q.Parameter != "r" || q.Acked != 1 || q.Required != 2 || len(q.Replicas) != 3 {
+		if q.Cause != peer.CauseUnavailable || q.Parameter != "r" || q.Acked != 1 || q.Required != 2 || len(q.Replicas) != 3 {
 			t.Fatalf("%+v", q)
 		}
 		_, err = w.get(own[0], "k", 3)
-		if q := quorumError(t, err); q.Kind != Unavailable {
+		if q := quorumError(t, err); q.Cause != peer.CauseUnavailable {
 			t.Fatalf("%+v", q)
 		}
 		w.setDown(own[1], false)
@@ -152,10 +153,10 @@ func TestReadFailsEarlyAndSaysWho(t *testing.T) {
 			if endpoint == EndpointPing {
 				return nil
 			}
-			return &fault{lost: true}
+			return &fault{Lost: true}
 		})
 		_, err = w.get(own[0], "k", 2)
-		if q := quorumError(t, err); q.Kind != Timeout {
+		if q := quorumError(t, err); q.Cause != peer.CauseTimeout {
 			t.Fatalf("%+v", q)
 		}
 	})
@@ -192,7 +193,7 @@ func TestDamagedReplicaNeverSaysNotFound(t *testing.T) {
 		own, _ := w.primaries("k")
 		w.setFault(func(_, to int, endpoint string) *fault {
 			if to == own[2].index && endpoint == EndpointMerge {
-				return &fault{notSent: true}
+				return &fault{Down: true}
 			}
 			return nil
 		})
@@ -305,7 +306,7 @@ func TestDegradedReadShowsWhatItFoundAndNeverSaysNotFound(t *testing.T) {
 		delete(own[0].records, k)
 		own[0].mu.Unlock()
 		_, err := own[0].c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: 2, Sloppy: true})
-		if q := quorumError(t, err); q.Kind != Unavailable {
+		if q := quorumError(t, err); q.Cause != peer.CauseUnavailable {
 			t.Fatalf("%+v", q)
 		}
 	})
@@ -371,7 +372,7 @@ func TestListMergesReplicasAndJudgesDisagreement(t *testing.T) {
 			case 0: // deleted, but one replica does not know
 				w.setFault(func(_, to int, endpoint string) *fault {
 					if to == own[1].index && endpoint == EndpointMerge {
-						return &fault{notSent: true}
+						return &fault{Down: true}
 					}
 					return nil
 				})

@@ -4,30 +4,31 @@ import (
 	"math"
 	"slices"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// answer is what one replica said of a key: its digest and, unless an object with the same digest is known here
-// already or only the digest was asked for, the object.
+// answer is one replica's answer to a read. It always has the digest. It lacks the object if the coordinator asked only for the
+// digest, or already has an object with that digest.
 type answer struct {
 	digest     vclock.Digest
 	object     vclock.Object
 	hasObject  bool
 	incomplete bool
-	behind     bool   // missed writes whose hints were dropped: does not answer alone
+	behind     bool   // the replica missed writes whose hints were dropped, so it must not answer alone
 	round      uint64 // the reap round in which it was read
 	everywhere bool   // all primaries hold this, or have replaced it; asked for sessions
 }
 
-// getCore decides when a read is done, and what must be repaired: a pure value that is told what each replica
-// answered. An incomplete copy is merged but does not count.
+// getCore decides when a read is done, and which replicas need repair. It does no I/O: getShell passes it each replica's answer.
+// An incomplete copy is merged, but does not count for the quorum.
 type getCore struct {
 	r, pr    int // replicas to hear, and how many of them must be primaries
 	replicas []getReplica
 	// objects holds every different copy that was seen. There is nearly always one, so a map would only cost.
 	objects []digested
-	// round is the earliest reap round in which one was read. A replica that is read twice may be in a later one by then.
+	// round is the earliest reap round of any answer. A replica that is read alsoPrimary may be in a later round the second time.
 	round uint64
 }
 
@@ -37,10 +38,10 @@ type digested struct {
 }
 
 type getReplica struct {
-	node     ring.NodeID
-	fallback bool // holds hints, if anything
-	twice    bool // is a primary, too, and asked for its hints as well: it counts once
-	asked    bool
+	node        ring.NodeID
+	fallback    bool // the node is asked for hints, not for its own copy
+	alsoPrimary bool // the node is also in the list as a primary, and counts only there
+	asked       bool
 	// fetching: its digest differs from every object known, and the object was asked for.
 	fetching bool
 	state    state
@@ -84,7 +85,7 @@ func (c *getCore) object(d vclock.Digest) *vclock.Object {
 	return nil
 }
 
-// known reports whether the object that a replica has named is known.
+// known reports whether the read has the object for the replica's digest.
 func (c *getCore) known(r *getReplica) bool { return c.object(r.answer.digest) != nil }
 
 // contextOf returns the context of a replica's object. It is empty if the object is not known.
@@ -99,28 +100,29 @@ func (c *getCore) addFailure(i int, f failure) {
 	c.replicas[i].state, c.replicas[i].failure = failed, f
 }
 
-// whole reports whether replica i's answer counts: one that is behind does not where it would be alone.
-func (c *getCore) whole(i int) bool {
-	if !c.told(i) || !c.replicas[i].answer.behind || c.r > 1 {
-		return c.told(i)
+// counts reports whether replica i's answer counts for the quorum. With r=1, a replica that is behind counts only if another
+// primary has a complete answer too.
+func (c *getCore) counts(i int) bool {
+	if !c.complete(i) || !c.replicas[i].answer.behind || c.r > 1 {
+		return c.complete(i)
 	}
 	for j := range c.replicas {
-		if j != i && !c.replicas[j].fallback && c.told(j) {
+		if j != i && !c.replicas[j].fallback && c.complete(j) {
 			return true
 		}
 	}
 	return false
 }
 
-// told reports whether replica i's answer is complete, and its object known.
-func (c *getCore) told(i int) bool {
+// complete reports whether replica i has answered with a complete copy, and the read has its object.
+func (c *getCore) complete(i int) bool {
 	r := &c.replicas[i]
 	return r.state == acked && !r.answer.incomplete && c.known(r)
 }
 
-// heard counts the replicas whose answers are whole. Fallbacks that hold hints count for as many primaries as are
-// down, and no more: each stands in for one. They count only together: one hint says nothing of a newer one that another
-// fallback holds.
+// heard returns the number of answers that count. Each fallback with a hint stands in for one primary that is down, so no more
+// fallbacks count than primaries are down. Fallbacks count only together: one hint says nothing about a newer hint on another
+// fallback.
 func (c *getCore) heard() int {
 	primaries, fallbacks, down := c.count()
 	return primaries + min(fallbacks, down)
@@ -128,30 +130,30 @@ func (c *getCore) heard() int {
 
 // damaged reports whether the replica is alive and has lost its copy, or may have.
 func (r *getReplica) damaged() bool {
-	return r.state == failed && r.failure.word == wordCorrupt || r.state == acked && r.answer.incomplete
+	return r.state == failed && r.failure.word == peer.WordCorrupt || r.state == acked && r.answer.incomplete
 }
 
-// count tells how many primaries and fallbacks were heard, and how many primaries are down. No fallback counts if a node
-// that is alive failed to answer or is damaged: the node may have acknowledged a write that is in no hint.
+// count returns how many primaries and fallbacks have answers that count, and how many primaries are down. No fallback counts if a
+// live node failed to answer or is damaged: that node may have acknowledged a write that is in no hint.
 func (c *getCore) count() (primaries, fallbacks, down int) {
-	untold := false
+	liveNodeFailed := false
 	for i := range c.replicas {
 		switch r := &c.replicas[i]; {
-		case r.fallback && c.whole(i):
-			if !r.twice {
+		case r.fallback && c.counts(i):
+			if !r.alsoPrimary {
 				fallbacks++
 			}
 		case r.fallback:
-			untold = untold || r.state == failed && r.failure.word != wordNoHint && r.failure.word != wordDown
-		case c.whole(i):
+			liveNodeFailed = liveNodeFailed || r.state == failed && r.failure.word != wordNoHint && r.failure.word != peer.WordDown
+		case c.counts(i):
 			primaries++
-		case r.state == failed && r.failure.word == wordDown:
+		case r.state == failed && r.failure.word == peer.WordDown:
 			down++
 		case r.state == failed || r.damaged():
-			untold = true
+			liveNodeFailed = true
 		}
 	}
-	if untold {
+	if liveNodeFailed {
 		fallbacks = 0
 	}
 	return primaries, fallbacks, down
@@ -161,19 +163,19 @@ func (c *getCore) count() (primaries, fallbacks, down int) {
 // all live replicas, and waits for them.
 func (c *getCore) addFallbacks(ids []ring.NodeID) {
 	for _, id := range ids {
-		twice := slices.ContainsFunc(c.replicas, func(r getReplica) bool { return r.node == id })
-		c.replicas = append(c.replicas, getReplica{node: id, fallback: true, twice: twice})
+		alsoPrimary := slices.ContainsFunc(c.replicas, func(r getReplica) bool { return r.node == id })
+		c.replicas = append(c.replicas, getReplica{node: id, fallback: true, alsoPrimary: alsoPrimary})
 	}
 }
 
-// nobodyKnowsMore reports whether some replica was heard, and every primary that was not is down or damaged.
-func (c *getCore) nobodyKnowsMore() bool {
+// othersDownOrDamaged reports whether some replica has a complete answer, and every primary without one is down or damaged.
+func (c *getCore) othersDownOrDamaged() bool {
 	heard := false
 	for i := range c.replicas {
 		r := &c.replicas[i]
-		down := r.state == failed && r.failure.word == wordDown
+		down := r.state == failed && r.failure.word == peer.WordDown
 		switch {
-		case c.told(i):
+		case c.complete(i):
 			heard = true
 		case !r.fallback && !down && !r.damaged():
 			return false
@@ -198,12 +200,13 @@ func (c *getCore) awaitsAnyone() bool {
 	return fallbacks && awaited
 }
 
-// waiting counts replicas that were asked and may still add a whole answer, and the primaries among them; a digest
-// without its object, which is being fetched, is one.
+// waiting counts the replicas that were asked and may still add an answer that counts, and the primaries among them. That includes
+// a replica that has sent its digest, and whose object is still to come.
 func (c *getCore) waiting() (all, primaries int) {
 	for i := range c.replicas {
 		r := &c.replicas[i]
-		if r.asked && (r.state == pending || r.state == acked && !r.answer.incomplete && !c.known(r)) {
+		digestOnly := r.state == acked && !r.answer.incomplete && !c.known(r)
+		if r.asked && (r.state == pending || digestOnly) {
 			all++
 			if !r.fallback {
 				primaries++
@@ -213,7 +216,8 @@ func (c *getCore) waiting() (all, primaries int) {
 	return all, primaries
 }
 
-// next is the candidate to ask now, if what was heard and asked could not be enough; -1: none is needed or left.
+// next returns the candidate to ask now. It returns -1 if the answers so far and the calls in flight can be enough, or if no
+// candidate is left.
 func (c *getCore) next() int {
 	primaries, _, _ := c.count()
 	waiting, waitingPrimaries := c.waiting()
@@ -223,7 +227,7 @@ func (c *getCore) next() int {
 	return c.spare()
 }
 
-// spare is the first candidate not asked yet, -1 if all were.
+// spare returns the first candidate that has not been asked, or -1.
 func (c *getCore) spare() int {
 	for i := range c.replicas {
 		if !c.replicas[i].asked && c.replicas[i].state == pending {
@@ -233,7 +237,7 @@ func (c *getCore) spare() int {
 	return -1
 }
 
-// impossible reports whether even all candidates that are left could not make it enough.
+// impossible reports whether the quorum is out of reach, even if all remaining candidates answer.
 func (c *getCore) impossible() bool {
 	primaries, _, _ := c.count()
 	all, could := c.waiting()
@@ -248,7 +252,7 @@ func (c *getCore) impossible() bool {
 	return c.heard()+all < c.r || primaries+could < c.pr
 }
 
-// missing names the parameter that is not reached, what it asks for, and what was reached.
+// missing returns the parameter that the read has not met, its value, and the number of answers that count for it.
 func (c *getCore) missing() (parameter string, required, got int) {
 	if primaries, _, _ := c.count(); primaries < c.pr && c.heard() >= min(c.r, c.pr) {
 		return "pr", c.pr, primaries
@@ -256,7 +260,7 @@ func (c *getCore) missing() (parameter string, required, got int) {
 	return "r", c.r, c.heard()
 }
 
-// unfetched lists the replicas whose digest differs from every object known, and whose objects nobody has asked for.
+// unfetched lists the replicas whose digest matches no known object, and whose object the read has not asked for yet.
 func (c *getCore) unfetched() []int {
 	var out []int
 	for i := range c.replicas {
@@ -268,8 +272,8 @@ func (c *getCore) unfetched() []int {
 	return out
 }
 
-// quiet reports whether every replica that was asked has answered, so that no object is on its way that would make
-// fetching needless.
+// quiet reports whether every replica that was asked has answered. Until then an object may be on its way that makes a fetch
+// needless.
 func (c *getCore) quiet() bool {
 	for i := range c.replicas {
 		if r := &c.replicas[i]; r.asked && r.state == pending {
@@ -279,7 +283,7 @@ func (c *getCore) quiet() bool {
 	return true
 }
 
-// merged is the union of all that was heard, and the earliest reap round in which a part of it was read.
+// merged returns the merge of all objects, and the earliest reap round in which one of them was read.
 func (c *getCore) merged() (m vclock.Object, round uint64) {
 	for i := range c.objects {
 		m = vclock.Merge(m, c.objects[i].object)
@@ -287,8 +291,8 @@ func (c *getCore) merged() (m vclock.Object, round uint64) {
 	return m, c.round
 }
 
-// torn reports whether some of what was heard may be from before the key was reaped, and some from after it. A replica of a later round that
-// knows nothing of a sibling may have removed what had replaced it.
+// torn reports whether some answers may be from before the key was reaped, and others from after. If a replica in a later round
+// does not know a sibling, it may have reaped the write that replaced the sibling.
 func (c *getCore) torn(merged vclock.Object) bool {
 	for i := range c.replicas {
 		r := &c.replicas[i]
@@ -303,7 +307,7 @@ func (c *getCore) torn(merged vclock.Object) bool {
 	return false
 }
 
-// stale lists the primaries that hold less than all that was heard.
+// stale lists the primaries whose complete copy differs from the merged object.
 func (c *getCore) stale(merged vclock.Digest) (out []ring.NodeID) {
 	for i := range c.replicas {
 		if r := &c.replicas[i]; !r.fallback && r.state == acked && !r.answer.incomplete && r.answer.digest != merged {
@@ -313,22 +317,22 @@ func (c *getCore) stale(merged vclock.Digest) (out []ring.NodeID) {
 	return out
 }
 
-func (c *getCore) outcomes(name func(ring.NodeID) string) []ReplicaOutcome {
-	out := make([]ReplicaOutcome, 0, len(c.replicas))
+func (c *getCore) outcomes(name func(ring.NodeID) string) []peer.ReplicaOutcome {
+	out := make([]peer.ReplicaOutcome, 0, len(c.replicas))
 	for i := range c.replicas {
 		r := &c.replicas[i]
-		o := ReplicaOutcome{Node: r.node, Name: name(r.node), Role: role(!r.fallback)}
+		o := peer.ReplicaOutcome{Node: r.node, Name: name(r.node), Role: role(!r.fallback)}
 		switch {
 		case r.state == failed:
 			o.Outcome, o.Detail = r.failure.word, r.failure.detail
 		case r.state == acked && r.answer.incomplete:
-			o.Outcome = wordCorrupt
-		case c.told(i) && !c.whole(i):
+			o.Outcome = peer.WordCorrupt
+		case c.complete(i) && !c.counts(i):
 			o.Outcome = "behind"
-		case c.whole(i):
+		case c.counts(i):
 			o.Outcome = "acked"
 		case r.asked:
-			o.Outcome = "pending"
+			o.Outcome = peer.WordPending
 		default:
 			continue
 		}

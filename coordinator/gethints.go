@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -12,7 +13,7 @@ import (
 // away. An earlier write may be on any live primary, so from then on the read waits for every live primary and fallback, and
 // merges all that they hold.
 
-// addFallbacks lets the live fallbacks be asked for hints, once too few primaries are left.
+// addFallbacks makes a sloppy read ask the live fallbacks for hints, once too few primaries are left.
 func (s *getShell) addFallbacks() {
 	if !s.sloppy || s.askedFallbacks || s.c.deps.Hints == nil || !s.core.impossible() {
 		return
@@ -47,19 +48,19 @@ func (s *getShell) askFallbacks(ids []ring.NodeID) {
 	}
 }
 
-// degraded reports whether the read may answer with less than R replicas: the request allows fallbacks, all primaries
-// that were not heard are down or damaged, and nobody is left to be asked.
+// degraded reports whether the read may answer with fewer than R replicas. The request must allow that, every primary without an
+// answer must be down or damaged, and no replica may be left to ask.
 func (s *getShell) degraded() bool {
-	return s.askedFallbacks && s.mayDegrade && s.core.nobodyKnowsMore() && s.settled()
+	return s.askedFallbacks && s.mayDegrade && s.core.othersDownOrDamaged() && s.settled()
 }
 
-// settled reports whether nobody is left to ask, nor asked and unheard.
+// settled reports whether the read has no replica left to ask or to wait for.
 func (s *getShell) settled() bool {
 	waiting, _ := s.core.waiting()
 	return s.core.spare() < 0 && waiting == 0 && !s.core.awaitsAnyone()
 }
 
-// readHints reads what this node holds for others, as a fallback of the key.
+// readHints reads the hints for the key that this node holds as a fallback.
 func (s *getShell) readHints(i int) {
 	s.core.replicas[i].asked = true
 	got, found, err := s.c.deps.Hints.Get(s.key)
@@ -76,11 +77,11 @@ func (s *getShell) readHints(i int) {
 	}
 }
 
-// maxPatience is longer than it takes to judge a silent node down, for which nobody waits.
+// maxPatience is longer than it takes to judge a silent node down. A read does not wait for a node that is judged down.
 const maxPatience = 2 * time.Second
 
-// patienceOf is how long a read waits for nodes that it could do without. One that answers pings and cannot read its disk then
-// leaves time for an answer.
+// patienceOf returns how long a read waits for nodes that it can do without. The limit leaves time to answer the client when such
+// a node answers pings but cannot read its disk.
 func patienceOf(ctx context.Context) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
 		return min(maxPatience, time.Until(deadline)*9/10)
@@ -88,25 +89,29 @@ func patienceOf(ctx context.Context) time.Duration {
 	return maxPatience
 }
 
-// wishes reports whether the read waits only for replicas that its client has not asked for.
-func (s *getShell) wishes() bool {
+// waitsForOptionalReplicas reports whether the read has the answers that the client asked for, and waits for more only for the
+// sake of the session.
+func (s *getShell) waitsForOptionalReplicas() bool {
 	primaries, _, _ := s.core.count()
 	return s.core.r > s.least && primaries >= s.least
 }
 
-// giveUp counts as failed the fallbacks that have not answered, and the primaries whose answer or object is awaited, if the read could do without them.
-func (s *getShell) giveUp() {
-	wished := s.wishes()
+// stopWaitingForOptional marks the pending fallbacks as failed. If the read can do without the replicas whose answer or object is
+// still to come, it marks those too.
+func (s *getShell) stopWaitingForOptional() {
+	optional := s.waitsForOptionalReplicas()
 	for i := range s.core.replicas {
 		r := &s.core.replicas[i]
 		awaited := r.asked && r.state == pending || r.state == acked && !s.core.known(r)
-		if r.fallback && r.state == pending || awaited && wished {
-			s.failed(i, failure{word: wordTimeout, detail: "no answer in the time that the read had for it"})
+		pendingFallback := r.fallback && r.state == pending
+		if pendingFallback || awaited && optional {
+			s.markFailed(i, failure{word: peer.WordTimeout, detail: "no answer in the time that the read had for it"})
 		}
 	}
 }
 
-// found reports whether what was heard holds a value to show. That there is none, too few replicas cannot say.
+// found reports whether the answers hold a value to show. A degraded read needs one, because too few replicas cannot prove that a
+// key is absent.
 func (s *getShell) found() bool {
 	merged, _ := s.core.merged()
 	return merged.Answer(s.c.now().UnixMilli(), s.lastWriteWins).Found()

@@ -43,11 +43,11 @@ func TestALateAttemptReplacesNothingLater(t *testing.T) {
 				w.setFault(func(from, to int, endpoint string) *fault {
 					switch {
 					case endpoint == EndpointRead && from == b.index && to == c.index:
-						return &fault{delay: 250 * time.Millisecond}
+						return &fault{Delay: 250 * time.Millisecond}
 					case endpoint == EndpointRead && from == b.index && to != a.index:
-						return &fault{delay: 280 * time.Millisecond}
+						return &fault{Delay: 280 * time.Millisecond}
 					case endpoint == EndpointMerge && from == a.index && (test.w == 1 || to == b.index || test.n == 5 && to == c.index):
-						return &fault{delay: time.Second}
+						return &fault{Delay: time.Second}
 					}
 					return nil
 				})
@@ -107,11 +107,11 @@ func TestALateAttemptReplacesNothingLaterAmongOthers(t *testing.T) {
 				w.setFault(func(from, to int, endpoint string) *fault {
 					switch {
 					case endpoint == EndpointRead && from == b.index && to == c.index:
-						return &fault{delay: 250 * time.Millisecond}
+						return &fault{Delay: 250 * time.Millisecond}
 					case endpoint == EndpointRead && from == b.index && to != a.index:
-						return &fault{delay: 280 * time.Millisecond}
+						return &fault{Delay: 280 * time.Millisecond}
 					case endpoint == EndpointMerge && from == a.index && (to == b.index || to == c.index):
-						return &fault{delay: time.Second}
+						return &fault{Delay: time.Second}
 					}
 					return nil
 				})
@@ -169,9 +169,9 @@ func TestALateAttemptReplacesNothingLaterAfterACrash(t *testing.T) {
 		w.setFault(func(from, to int, endpoint string) *fault {
 			switch {
 			case endpoint == EndpointRead && from == b.index && to == c.index:
-				return &fault{delay: 250 * time.Millisecond}
+				return &fault{Delay: 250 * time.Millisecond}
 			case endpoint == EndpointMerge && from == a.index, endpoint == EndpointMerge && to == a.index:
-				return &fault{delay: time.Second}
+				return &fault{Delay: time.Second}
 			}
 			return nil
 		})
@@ -213,7 +213,7 @@ func TestAWriteThatReadFirstDoesNotWinOverALaterOne(t *testing.T) {
 				time.Sleep(time.Second)
 				w.setFault(func(_, to int, endpoint string) *fault {
 					if endpoint == EndpointMerge && to == own[2].index {
-						return &fault{delay: 100 * time.Millisecond}
+						return &fault{Delay: 100 * time.Millisecond}
 					}
 					return nil
 				})

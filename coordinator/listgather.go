@@ -2,17 +2,21 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/quorum"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 )
 
 // coverage counts, for each partition of a bucket, the primaries that have listed it.
 type coverage struct {
-	quorum readQuorum
-	first  int                   // the bucket's first partition
-	owned  map[ring.NodeID][]int // the partitions of each member whose listing counts
-	heard  []listers             // by partition, from first on
-	open   int                   // partitions that lack their quorum
+	need  quorum.Read
+	first int                   // the bucket's first partition
+	owned map[ring.NodeID][]int // the partitions of each member whose listing counts
+	heard []listers             // by partition, from first on
+	open  int                   // partitions that lack their quorum
 }
 
 // listers are the primaries that have listed one partition.
@@ -26,15 +30,10 @@ func (l listers) count(want int) int {
 	return l.whole
 }
 
-func newCoverage(r *ring.Ring, bucket string, quorum readQuorum) *coverage {
+func (c *Coordinator) newCoverage(r *ring.Ring, bucket string, need quorum.Read) *coverage {
 	first, end := r.PartitionsOf(bucket)
-	c := &coverage{quorum: quorum, first: first, owned: make(map[ring.NodeID][]int), heard: make([]listers, end-first), open: end - first}
-	for p := first; p < end; p++ {
-		for _, id := range quorum.of(r, p) {
-			c.owned[id] = append(c.owned[id], p)
-		}
-	}
-	return c
+	owned := c.owners.of(r, bucket, need.Region)
+	return &coverage{need: need, first: first, owned: owned, heard: make([]listers, end-first), open: end - first}
 }
 
 // share is how many entries a member is asked for, so that all members together fill a page of limit keys. Keys are spread by their hash,
@@ -45,7 +44,7 @@ func (c *coverage) share(id ring.NodeID, limit int) int {
 
 // add counts a member's listing. It is called once for a member.
 func (c *coverage) add(id ring.NodeID, g gaps) {
-	want := c.quorum.r
+	want := c.need.R
 	for _, p := range c.owned[id] {
 		l := &c.heard[p-c.first]
 		before := l.count(want)
@@ -62,21 +61,21 @@ func (c *coverage) add(id ring.NodeID, g gaps) {
 }
 
 // fail is the error of a listing that lacks a quorum. It reports the partition that the fewest primaries have listed.
-func (c *coverage) fail(kind Kind, refused []ReplicaOutcome, reason string) error {
-	q := c.quorum
-	least := len(q.primaries)
+func (c *coverage) fail(cause peer.Cause, refused []peer.ReplicaOutcome, reason string) error {
+	q := c.need
+	least := len(q.Primaries)
 	for _, l := range c.heard {
-		least = min(least, l.count(q.r))
+		least = min(least, l.count(q.R))
 	}
-	return &QuorumError{
-		Kind: kind, Parameter: "r", Required: q.r, Acked: least, N: len(q.primaries), Replicas: refused, Reason: aboutRegion(q.region, reason),
+	return &peer.QuorumError{
+		Cause: cause, Parameter: "r", Required: q.R, Acked: least, N: len(q.Primaries), Replicas: refused, Reason: aboutRegion(q.Region, reason),
 	}
 }
 
 // gather asks each live member that counts for its share of a page. It returns once every partition has its quorum.
-func (c *Coordinator) gather(ctx context.Context, e *ring.Epochs, q ListQuery, quorum readQuorum) ([]listReply, error) {
+func (c *Coordinator) gather(ctx context.Context, e *ring.Epochs, q ListQuery, need quorum.Read) ([]listReply, error) {
 	r := e.Reading()
-	cover := newCoverage(r, q.Bucket, quorum)
+	cover := c.newCoverage(r, q.Bucket, need)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type result struct {
@@ -100,10 +99,11 @@ func (c *Coordinator) gather(ctx context.Context, e *ring.Epochs, q ListQuery, q
 	}
 	var replies []listReply
 	var failures []failure
-	var refused []ReplicaOutcome // because of the epoch
+	var refused []peer.ReplicaOutcome // because of the epoch
+	reason := "too few replicas of some partitions could list their keys"
 	for ; cover.open > 0; asked-- {
 		if asked == 0 {
-			return nil, cover.fail(kindOf(failures), refused, "too few replicas of some partitions could list their keys")
+			return nil, cover.fail(causeOf(failures), refused, reason)
 		}
 		select {
 		case res := <-results:
@@ -114,11 +114,16 @@ func (c *Coordinator) gather(ctx context.Context, e *ring.Epochs, q ListQuery, q
 			}
 			f := classify(res.err)
 			failures = append(failures, f)
-			if f.word == wordEpoch {
-				refused = append(refused, ReplicaOutcome{Node: res.node, Name: c.name(e)(res.node), Role: role(true), Outcome: f.word, Detail: f.detail})
+			if errors.Is(res.err, replica.ErrNoNames) || peer.CodeOf(res.err) == CodeNoNames {
+				reason += "; " + c.name(e)(res.node) + " cannot list in reverse until it has built its index of names"
+			}
+			if f.word == peer.WordEpoch {
+				refused = append(refused, peer.ReplicaOutcome{
+					Node: res.node, Name: c.name(e)(res.node), Role: role(true), Outcome: f.word, Detail: f.detail,
+				})
 			}
 		case <-ctx.Done():
-			return nil, cover.fail(ctxKind(ctx), refused, "the time was over before enough replicas had listed their keys")
+			return nil, cover.fail(peer.CauseOfEnd(ctx), refused, "the time was over before enough replicas had listed their keys")
 		}
 	}
 	return replies, nil

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -35,7 +36,7 @@ func TestAListingFetchesEachMembersShare(t *testing.T) {
 		const members, limit = 30, 300
 		w := newWorldOf(t, 256, make([]string, members))
 		keys := w.fill(3000, func(int) bool { return true })
-		page, err := w.nodes[0].c.List(t.Context(), ListRequest{Bucket: "b", Limit: limit, R: Quorum})
+		page, err := w.nodes[0].c.List(t.Context(), ListRequest{Bucket: "b", Limit: limit, R: quorum.Majority})
 		if err != nil || !slices.Equal(page.Keys, keys[:limit]) {
 			t.Fatalf("%d keys, %v", len(page.Keys), err)
 		}
@@ -58,7 +59,7 @@ func TestAListingOfSkewedKeysIsComplete(t *testing.T) {
 		w := newWorldOf(t, 64, make([]string, members))
 		keys := w.fill(500, func(p int) bool { return p == 7 })
 		for rest, after := keys, ""; len(rest) > 0; {
-			page, err := w.nodes[0].c.List(t.Context(), ListRequest{Bucket: "b", After: after, Limit: limit, R: Quorum})
+			page, err := w.nodes[0].c.List(t.Context(), ListRequest{Bucket: "b", After: after, Limit: limit, R: quorum.Majority})
 			want := rest[:min(limit, len(rest))]
 			if rest = rest[len(want):]; err != nil || !slices.Equal(page.Keys, want) || (page.Next == "") != (len(rest) == 0) {
 				t.Fatalf("after %q: %d keys, next %q, %v", after, len(page.Keys), page.Next, err)
@@ -111,8 +112,10 @@ func TestAllocationsDoNotGrowWithTheMembers(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			put = allocatedBy(func() { check(w.put(own[0], PutRequest{Key: "k", Write: write, W: All, Sloppy: true})) })
-			get = allocatedBy(func() { check(own[0].c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: Local, Sloppy: true})) })
+			put = allocatedBy(func() { check(w.put(own[0], PutRequest{Key: "k", Write: write, W: quorum.All, Sloppy: true})) })
+			get = allocatedBy(func() {
+				check(own[0].c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: quorum.Local, Sloppy: true}))
+			})
 		})
 		return put, get
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/google/go-cmp/cmp"
@@ -19,7 +20,7 @@ func TestPutMessageRoundTrip(t *testing.T) {
 	req := PutRequest{
 		Bucket: "b", Key: "k\x00", HasContext: true, W: 2, DW: 1, PW: 3, R: 2, Sloppy: true, ReturnBody: true,
 		Write: vclock.Write{
-			Value: []byte("v"), ContentType: "text/plain", Deleted: true, Expiry: 77, ID: clientID(4), LastWriteWins: true,
+			Value: []byte("v"), ContentType: "text/plain", Deleted: true, Expiry: 77, ID: clientID(4), LastWriteWins: true, Oversize: true,
 			Context: vclock.Context{Vector: vclock.VersionVector{d}, Stamp: 9, IDs: []vclock.WriteID{clientID(5)}},
 		},
 	}
@@ -35,16 +36,16 @@ func TestPutMessageRoundTrip(t *testing.T) {
 
 // What the coordinator says of a failure reaches the forwarding node whole.
 func TestPutReplyCarriesEveryError(t *testing.T) {
-	q := &QuorumError{
-		Kind: Timeout, Parameter: "dw", Required: 2, Acked: 1, N: 3, Outcome: Indeterminate, Reason: "why",
-		Replicas: []ReplicaOutcome{{Node: ring.NodeID{1}, Name: "n1", Role: "primary", Outcome: "full", Detail: "d"}},
+	q := &peer.QuorumError{
+		Cause: peer.CauseTimeout, Parameter: "dw", Required: 2, Acked: 1, N: 3, Outcome: peer.Indeterminate, Reason: "why",
+		Replicas: []peer.ReplicaOutcome{{Node: ring.NodeID{1}, Name: "n1", Role: "primary", Outcome: "full", Detail: "d"}},
 	}
 	r := putReply{failed: describe(q)}
 	back, err := decodePutReply(r.encode())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, ok := errors.AsType[*QuorumError](back.failed.err()); !ok || !cmp.Equal(got, q) {
+	if got, ok := errors.AsType[*peer.QuorumError](back.failed.err()); !ok || !cmp.Equal(got, q) {
 		t.Fatalf("%+v", back.failed.err())
 	}
 	for _, m := range mintErrors {
@@ -54,10 +55,10 @@ func TestPutReplyCarriesEveryError(t *testing.T) {
 			t.Fatalf("%v came back as %v (%v)", m, back.failed.err(), err)
 		}
 	}
-	a := &attemptError{failure{word: wordFull, detail: "no room"}}
+	a := &attemptError{failure{word: peer.WordFull, detail: "no room"}}
 	r = putReply{failed: describe(a)}
 	back, _ = decodePutReply(r.encode())
-	if got, ok := errors.AsType[*attemptError](back.failed.err()); !ok || got.failure.word != wordFull {
+	if got, ok := errors.AsType[*attemptError](back.failed.err()); !ok || got.failure.word != peer.WordFull {
 		t.Fatalf("%v", back.failed.err())
 	}
 }

@@ -50,7 +50,7 @@ func (w *world) asked(n *testNode, key string, r, times int) (object, digest map
 	w.t.Helper()
 	object, digest = map[int]int{}, map[int]int{}
 	for range times {
-		trace := NewTrace()
+		trace := peer.NewTrace()
 		if _, err := n.c.Get(w.t.Context(), GetRequest{Bucket: "b", Key: key, R: r, Trace: trace}); err != nil {
 			w.t.Fatal(err)
 		}
@@ -86,7 +86,7 @@ func TestReadsPreferTheOwnZone(t *testing.T) {
 		slow := map[int]time.Duration{near.index: 8 * time.Millisecond, far[0].index: time.Millisecond, far[1].index: 2 * time.Millisecond}
 		w.setFault(func(_, to int, endpoint string) *fault {
 			if endpoint == EndpointRead {
-				return &fault{delay: slow[to]}
+				return &fault{Delay: slow[to]}
 			}
 			return nil
 		})
@@ -104,7 +104,7 @@ func TestReadsPreferTheOwnZone(t *testing.T) {
 			t.Errorf("counted %v reads in the zone and %v elsewhere, want 45 and 30", own, other)
 		}
 
-		trace := NewTrace()
+		trace := peer.NewTrace()
 		if _, err := reader.c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: 2, Trace: trace}); err != nil {
 			t.Fatal(err)
 		}
@@ -129,7 +129,7 @@ func TestASlowReplicaOfTheZoneIsPassedBy(t *testing.T) {
 		w.asked(reader, "k", 1, 5)
 		w.setFault(func(_, to int, endpoint string) *fault {
 			if to == near.index && endpoint == EndpointRead {
-				return &fault{delay: 200 * time.Millisecond}
+				return &fault{Delay: 200 * time.Millisecond}
 			}
 			return nil
 		})
@@ -177,7 +177,7 @@ func TestASlowReplicaIsTriedSeldom(t *testing.T) {
 		}
 		w.setFault(func(_, to int, endpoint string) *fault {
 			if to == near.index && endpoint == EndpointRead {
-				return &fault{delay: 300 * time.Millisecond}
+				return &fault{Delay: 300 * time.Millisecond}
 			}
 			return nil
 		})
@@ -213,7 +213,7 @@ func TestTheNextReplicaSendsTheObject(t *testing.T) {
 		}
 		w.setFault(func(_, to int, endpoint string) *fault {
 			if to == near.index && endpoint == EndpointRead {
-				return &fault{notSent: true}
+				return &fault{Down: true}
 			}
 			return nil
 		})

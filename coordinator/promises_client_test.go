@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/proof/checker"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/vclock"
@@ -188,7 +189,7 @@ func (c *client) write(a *attempted) {
 
 // told is what one answer tells of a write.
 func (c *client) told(a *attempted, res PutResult, err error) {
-	if q, ok := errors.AsType[*QuorumError](err); ok && q.Outcome != None && a.Outcome == checker.None {
+	if q, ok := errors.AsType[*peer.QuorumError](err); ok && q.Outcome != peer.None && a.Outcome == checker.None {
 		a.Outcome = checker.Unknown
 	}
 	if err != nil {

@@ -25,7 +25,7 @@ func (p *promises) damage(key string) {
 	}
 	p.history.Note(p.since(), "node %d cannot read %s any more", n.index, key)
 	late := upTo(p.random, 3*time.Second)
-	p.serving.Go(func() {
+	p.net.Go(func() {
 		for time.Sleep(late); n.damagedCopy(k); time.Sleep(late/4 + time.Millisecond) {
 			if !n.Epochs().Holds(n.Epochs().Partition(k.Bucket, k.Key), n.id) {
 				n.mu.Lock()
@@ -46,7 +46,7 @@ func (n *testNode) fill(full bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.full = nil; full {
-		n.full = ErrFull
+		n.full = replica.ErrFull
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/proof/checker"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -45,7 +46,7 @@ var promisedKeys = []string{"k0", "k2"}
 // many schedules are played, DUNLIN_SEED which is the first.
 func TestPromises(t *testing.T) {
 	usual := uint64(40)
-	if testing.Short() {
+	if tier.Race {
 		usual = 8
 	}
 	first := number(t, "DUNLIN_SEED", 0)
@@ -92,13 +93,13 @@ func newPromises(t *testing.T, seed uint64) *promises {
 	p.setFault(func(int, int, string) *fault {
 		switch x := dice.IntN(40); {
 		case x < 12:
-			return &fault{delay: upTo(dice, 3*time.Second)}
+			return &fault{Delay: upTo(dice, 3*time.Second)}
 		case x < 14:
-			return &fault{lost: true}
+			return &fault{Lost: true}
 		case x < 15:
-			return &fault{lostReply: true}
+			return &fault{Broken: true}
 		}
-		return &fault{delay: upTo(dice, 2*time.Millisecond)}
+		return &fault{Delay: upTo(dice, 2*time.Millisecond)}
 	})
 	for i := range 3 {
 		c := &client{promises: p, id: i, random: rand.New(rand.NewPCG(seed, uint64(2+i))), seen: map[string]seen{}}
@@ -167,7 +168,7 @@ func (p *promises) send(from, to *testNode, key string) {
 	k := from.key(key)
 	has, _ := from.Get(k)
 	late := upTo(p.random, 3*time.Second)
-	p.serving.Go(func() {
+	p.net.Go(func() {
 		time.Sleep(late)
 		p.bring(to, k, has.Object, has.Round)
 	})
@@ -194,7 +195,7 @@ func (p *promises) replay(to *testNode, key string) {
 			continue
 		}
 		late := upTo(p.random, 2*time.Second)
-		p.serving.Go(func() {
+		p.net.Go(func() {
 			time.Sleep(late)
 			if !p.bring(to, k, hint, round) {
 				return

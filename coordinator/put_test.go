@@ -8,14 +8,16 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-func quorumError(t *testing.T, err error) *QuorumError {
+func quorumError(t *testing.T, err error) *peer.QuorumError {
 	t.Helper()
-	q, ok := errors.AsType[*QuorumError](err)
+	q, ok := errors.AsType[*peer.QuorumError](err)
 	if !ok {
-		t.Fatalf("want a *QuorumError, got %v", err)
+		t.Fatalf("want a *peer.QuorumError, got %v", err)
 	}
 	return q
 }
@@ -62,7 +64,7 @@ func TestTooFewAliveFailsAtOnceWithNothingStored(t *testing.T) {
 		start := time.Now()
 		_, err := w.put(own[0], PutRequest{Key: "k", Write: value("v")})
 		q := quorumError(t, err)
-		if q.Kind != Unavailable || q.Outcome != None || q.Required != 2 || q.Parameter != "w" || len(q.Replicas) != 3 {
+		if q.Cause != peer.CauseUnavailable || q.Outcome != peer.None || q.Required != 2 || q.Parameter != "w" || len(q.Replicas) != 3 {
 			t.Fatalf("%+v", q)
 		}
 		if time.Since(start) != 0 || own[0].values("k") != nil {
@@ -72,7 +74,7 @@ func TestTooFewAliveFailsAtOnceWithNothingStored(t *testing.T) {
 			t.Fatalf("w=1: %v", err)
 		}
 		_, err = w.put(own[0], PutRequest{Key: "k", Write: value("v"), W: 1, PW: 2})
-		if q := quorumError(t, err); q.Parameter != "pw" || q.Outcome != None {
+		if q := quorumError(t, err); q.Parameter != "pw" || q.Outcome != peer.None {
 			t.Fatalf("%+v", q)
 		}
 	})
@@ -86,11 +88,11 @@ func TestFailureAfterTheMintIsIndeterminate(t *testing.T) {
 		own, _ := w.primaries("k")
 		for name, tc := range map[string]struct {
 			fault fault
-			kind  Kind
+			cause peer.Cause
 			took  time.Duration
 		}{
-			"refused": {fault{notSent: true}, Unavailable, 0},
-			"lost":    {fault{lost: true}, Timeout, 2 * time.Second},
+			"refused": {fault{Down: true}, peer.CauseUnavailable, 0},
+			"lost":    {fault{Lost: true}, peer.CauseTimeout, 2 * time.Second},
 		} {
 			w.setFault(nil)
 			time.Sleep(5 * time.Second) // the suspicion of the last round is over
@@ -102,7 +104,7 @@ func TestFailureAfterTheMintIsIndeterminate(t *testing.T) {
 			})
 			start := time.Now()
 			_, err := w.put(own[0], PutRequest{Key: "k", Write: value("v")})
-			if q := quorumError(t, err); q.Kind != tc.kind || q.Outcome != Indeterminate || q.Acked != 1 {
+			if q := quorumError(t, err); q.Cause != tc.cause || q.Outcome != peer.Indeterminate || q.Acked != 1 {
 				t.Fatalf("%s: %+v", name, q)
 			}
 			if time.Since(start) != tc.took {
@@ -128,7 +130,7 @@ func TestDurableWritesCountFsyncsOnly(t *testing.T) {
 		// The coordinator's own fsync is heard first, so that what the failure counts is certain.
 		w.setFault(func(_, _ int, endpoint string) *fault {
 			if endpoint == EndpointMerge {
-				return &fault{delay: 10 * time.Millisecond}
+				return &fault{Delay: 10 * time.Millisecond}
 			}
 			return nil
 		})
@@ -146,7 +148,7 @@ func TestDurableWritesCountFsyncsOnly(t *testing.T) {
 func TestQuorumCountsDistinctNodes(t *testing.T) {
 	w := newWorld(t, 3)
 	ids := w.ring.Primaries(0)
-	c := newPutCore(putGoal{w: 2}, ids)
+	c := newPutCore(quorum.Goal{W: 2}, ids)
 	c.addAck(destination{node: ids[0]}, true)
 	c.addAck(destination{node: ids[0]}, true)
 	if acks, _ := c.acks(); c.enough() || acks != 1 {
@@ -168,7 +170,7 @@ func TestPutCoreExhaustively(t *testing.T) {
 	for _, order := range orders {
 		for outcome := range 27 {
 			for goal := range 64 {
-				g := putGoal{w: goal%4 + 0, dw: goal / 4 % 4, pw: goal / 16}
+				g := quorum.Goal{W: goal%4 + 0, DW: goal / 4 % 4, PW: goal / 16}
 				c := newPutCore(g, ids)
 				acks, syncs, fails, x := 0, 0, 0, outcome
 				for _, i := range order {
@@ -183,8 +185,8 @@ func TestPutCoreExhaustively(t *testing.T) {
 					}
 					x /= 3
 					left := 3 - acks - fails
-					enough := acks >= g.w && syncs >= g.dw && acks >= g.pw
-					impossible := acks+left < g.w || syncs+left < g.dw || acks+left < g.pw
+					enough := acks >= g.W && syncs >= g.DW && acks >= g.PW
+					impossible := acks+left < g.W || syncs+left < g.DW || acks+left < g.PW
 					if c.enough() != enough || c.impossible() != impossible || enough && impossible {
 						t.Fatalf("goal %+v, order %v, outcome %d: enough %v impossible %v", g, order, outcome, c.enough(), c.impossible())
 					}
@@ -202,7 +204,7 @@ func TestReplicasAreSentToBeforeTheLocalCommit(t *testing.T) {
 		defer w.close()
 		own, _ := w.primaries("k")
 		own[0].commit = 30 * time.Millisecond
-		w.setFault(func(int, int, string) *fault { return &fault{delay: 30 * time.Millisecond} })
+		w.setFault(func(int, int, string) *fault { return &fault{Delay: 30 * time.Millisecond} })
 		start := time.Now()
 		if _, err := w.put(own[0], PutRequest{Key: "k", Write: value("v"), W: 3}); err != nil {
 			t.Fatal(err)
@@ -259,7 +261,7 @@ func TestRepeatedRequestIsBroughtToW(t *testing.T) {
 		own, _ := w.primaries("k")
 		req := PutRequest{Key: "k", Write: value("v")}
 		req.Write.ID = clientID(1)
-		w.setFault(func(int, int, string) *fault { return &fault{notSent: true} })
+		w.setFault(func(int, int, string) *fault { return &fault{Down: true} })
 		own[0].put1(t, req)
 		w.setFault(nil)
 		if res, err := w.put(own[0], req); err != nil || !res.Repeated || res.Acks < 2 {
@@ -321,7 +323,7 @@ func TestTraceTellsTheStory(t *testing.T) {
 		defer w.close()
 		own, other := w.primaries("k")
 		w.setDown(own[2], true)
-		trace := NewTrace()
+		trace := peer.NewTrace()
 		if _, err := w.put(other, PutRequest{Key: "k", Write: value("v"), W: 3, Sloppy: true, Trace: trace}); err != nil {
 			t.Fatal(err)
 		}
@@ -329,12 +331,12 @@ func TestTraceTellsTheStory(t *testing.T) {
 		for _, e := range trace.Events() {
 			kinds[e.Kind]++
 		}
-		for kind, n := range map[string]int{"forward": 1, "mint": 1, "send": 1, "hint": 1, "answer": 3, "result": 1} {
-			if kinds[kind] != n {
-				t.Errorf("%d × %s, want %d: %v", kinds[kind], kind, n, trace.Events())
+		for cause, n := range map[string]int{"forward": 1, "mint": 1, "send": 1, "hint": 1, "answer": 3, "result": 1} {
+			if kinds[cause] != n {
+				t.Errorf("%d × %s, want %d: %v", kinds[cause], cause, n, trace.Events())
 			}
 		}
-		trace = NewTrace()
+		trace = peer.NewTrace()
 		if _, err := other.c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: 2, Trace: trace}); err != nil {
 			t.Fatal(err)
 		}

@@ -3,10 +3,12 @@ package coordinator
 import (
 	"slices"
 
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/ring"
 )
 
-// state is how far one replica's part in a request has come.
+// state is the progress of one replica in a request.
 type state uint8
 
 const (
@@ -15,30 +17,17 @@ const (
 	failed
 )
 
-// putGoal is what a write waits for: numbers, or the words of PutRequest until it is resolved by among.
-type putGoal struct{ w, dw, pw int }
-
-func (g putGoal) met(by putGoal) bool { return by.w >= g.w && by.dw >= g.dw && by.pw >= g.pw }
-
-// among is the goal for a group of n slots.
-func (g putGoal) among(n int) putGoal {
-	w, dw := count(g.w, n), g.dw
-	if dw == AsW {
-		dw = w
-	}
-	return putGoal{w, count(dw, n), count(g.pw, n)}
-}
-
-// destination is where a write is stored: in a node's own copy or, with a target, in its hint for the target.
+// destination is where a write is stored: in the node's own copy or, if target is set, in the node's hint for the target.
 type destination struct{ node, target ring.NodeID }
 
-// putCore decides when a write is done: a pure value that is told what became of each place that it was sent to.
+// putCore decides when a write is done. It does no I/O: putShell passes it the result of each destination.
 //
-// A write has one group of slots for each live ring, and is done when the quorums of every one are met: whichever
-// of the rings a reader goes by, its quorum then meets the write's. A group has one slot for each primary. A primary
-// that is judged down may have a stand-in, a fallback that stores a hint for it; the slot is acked when either holds
-// the write, and counts once, so that W slots of a write and R of a read always share one. Whatever a node answers, and
-// however often, it counts once in each group that it is part of.
+// A write has one group of slots for each live ring, and is done when every group has its quorums. So a read's quorum overlaps the
+// write's, whichever ring the read uses.
+//
+// A group has one slot for each primary. A primary that is judged down may have a stand-in: a fallback that stores a hint for it.
+// The slot is acked when either node holds the write. It counts once, so W slots of a write and R slots of a read always share
+// one. A node counts once in each of its groups, whatever it answers and however often.
 type putCore struct {
 	groups []putGroup // the base ring's first
 	one    [1]putGroup
@@ -47,23 +36,23 @@ type putCore struct {
 type putGroup struct {
 	slots []putSlot
 	// The group needs the quorums in regional, or plain if there are none.
-	plain    [1]writeQuorum
-	regional []writeQuorum
+	plain    [1]quorum.Write
+	regional []quorum.Write
 	// unfilled are the slots for which no fallback was left.
-	unfilled slotSet
+	unfilled quorum.Slots
 }
 
-func (g *putGroup) quorums() []writeQuorum {
+func (g *putGroup) quorums() []quorum.Write {
 	if g.regional != nil {
 		return g.regional
 	}
 	return g.plain[:]
 }
 
-// counted returns the slots that count in any quorum. The others get the write, and nobody waits for them.
-func (g *putGroup) counted() (among slotSet) {
+// counted returns the slots that count in any quorum. The other slots get the write too, but the client does not wait for them.
+func (g *putGroup) counted() (among quorum.Slots) {
 	for _, q := range g.quorums() {
-		among |= q.among
+		among |= q.Among
 	}
 	return among
 }
@@ -71,7 +60,7 @@ func (g *putGroup) counted() (among slotSet) {
 // w is the number of acks that the group needs.
 func (g *putGroup) w() (w int) {
 	for _, q := range g.quorums() {
-		w += q.goal.w
+		w += q.Goal.W
 	}
 	return min(w, len(g.slots))
 }
@@ -100,12 +89,12 @@ type part struct {
 }
 
 // newPutCore waits for the goal among the primaries of each group.
-func newPutCore(goal putGoal, groups ...[]ring.NodeID) *putCore {
+func newPutCore(goal quorum.Goal, groups ...[]ring.NodeID) *putCore {
 	c := &putCore{}
 	c.groups = c.one[:0]
 	for _, primaries := range groups {
 		group := putGroup{slots: make([]putSlot, len(primaries))}
-		group.plain[0] = writeQuorum{among: firstSlots(len(primaries)), goal: goal.among(len(primaries))}
+		group.plain[0] = quorum.Write{Among: quorum.FirstSlots(len(primaries)), Goal: goal.Among(len(primaries))}
 		for i, id := range primaries {
 			group.slots[i].primary.node = id
 		}
@@ -114,8 +103,8 @@ func newPutCore(goal putGoal, groups ...[]ring.NodeID) *putCore {
 	return c
 }
 
-// addAck records that the place holds the write. A later failure there does not take it back; an ack that comes after
-// the node was given up counts.
+// addAck records that the destination holds the write. A later failure does not undo the ack. An ack also counts if it arrives
+// after a failure.
 func (c *putCore) addAck(at destination, fsynced bool) {
 	c.each(at, func(p *part) {
 		if p.state != acked {
@@ -124,7 +113,7 @@ func (c *putCore) addAck(at destination, fsynced bool) {
 	})
 }
 
-// addFailure records that the place will not hold the write.
+// addFailure records that a pending destination has failed.
 func (c *putCore) addFailure(at destination, f failure) {
 	c.each(at, func(p *part) {
 		if p.state == pending {
@@ -133,7 +122,7 @@ func (c *putCore) addFailure(at destination, f failure) {
 	})
 }
 
-// each calls f with the part that a place has in each group.
+// each calls f with the destination's part in each group.
 func (c *putCore) each(at destination, f func(*part)) {
 	for g := range c.groups {
 		for i := range c.groups[g].slots {
@@ -147,8 +136,8 @@ func (c *putCore) each(at destination, f func(*part)) {
 	}
 }
 
-// setStandIn lets a fallback stand in for the primary of slot i of group g, which was judged down. What the fallback
-// did for the same primary in another group holds in this one.
+// setStandIn makes a fallback the stand-in for slot i of group g, whose primary was judged down. If the fallback stands in for the
+// same primary in another group, its result there counts here too.
 func (c *putCore) setStandIn(g, i int, fallback ring.NodeID) {
 	s := &c.groups[g].slots[i]
 	p := part{node: fallback}
@@ -182,11 +171,12 @@ func (c *putCore) standIn(at destination) *part {
 	return nil
 }
 
-// wantsStandIn lists the slots of group g whose primary is down and that nobody stands in for, unless no fallback was left.
+// wantsStandIn lists the slots of group g whose primary is down and that have no working stand-in. It skips the slots for which no
+// fallback was left.
 func (c *putCore) wantsStandIn(g int) []int {
 	var out []int
 	for i := range c.groups[g].slots {
-		if c.groups[g].slots[i].wantsStandIn() && !c.groups[g].unfilled.has(i) {
+		if c.groups[g].slots[i].wantsStandIn() && !c.groups[g].unfilled.Has(i) {
 			out = append(out, i)
 		}
 	}
@@ -194,7 +184,7 @@ func (c *putCore) wantsStandIn(g int) []int {
 }
 
 func (s *putSlot) wantsStandIn() bool {
-	down := s.primary.state == failed && s.primary.failure.word == wordDown
+	down := s.primary.state == failed && s.primary.failure.word == peer.WordDown
 	return down && (s.standIn.node == (ring.NodeID{}) || s.standIn.state == failed)
 }
 
@@ -208,30 +198,30 @@ func (s *putSlot) pending() bool {
 	return s.primary.state == pending || s.standIn.node != (ring.NodeID{}) && s.standIn.state == pending
 }
 
-// tally counts what is acked among some slots, and what would be if everything that is still pending acked and fsynced.
-func (g *putGroup) tally(among slotSet) (have, could putGoal) {
+// tally counts the acks among the given slots. It also returns the best case, in which every pending node acks and fsyncs.
+func (g *putGroup) tally(among quorum.Slots) (have, could quorum.Goal) {
 	for i := range g.slots {
-		if !among.has(i) {
+		if !among.Has(i) {
 			continue
 		}
 		s := &g.slots[i]
 		if s.acked() {
-			have.w++
+			have.W++
 		}
 		if s.fsynced() {
-			have.dw++
+			have.DW++
 		}
 		if s.primary.state == acked {
-			have.pw++
+			have.PW++
 		}
 		if s.acked() || s.pending() {
-			could.w++
+			could.W++
 		}
 		if s.fsynced() || s.pending() {
-			could.dw++
+			could.DW++
 		}
 		if s.primary.state != failed {
-			could.pw++
+			could.PW++
 		}
 	}
 	return have, could
@@ -241,7 +231,7 @@ func (g *putGroup) tally(among slotSet) (have, could putGoal) {
 func (c *putCore) enough() bool {
 	for g := range c.groups {
 		for _, q := range c.groups[g].quorums() {
-			if have, _ := c.groups[g].tally(q.among); !q.goal.met(have) {
+			if have, _ := c.groups[g].tally(q.Among); !q.Goal.Met(have) {
 				return false
 			}
 		}
@@ -249,11 +239,11 @@ func (c *putCore) enough() bool {
 	return true
 }
 
-// impossible reports whether nothing that can still come would make it enough.
+// impossible reports whether some quorum is out of reach, even if every pending node acks.
 func (c *putCore) impossible() bool {
 	for g := range c.groups {
 		for _, q := range c.groups[g].quorums() {
-			if _, could := c.groups[g].tally(q.among); !q.goal.met(could) {
+			if _, could := c.groups[g].tally(q.Among); !q.Goal.Met(could) {
 				return true
 			}
 		}
@@ -261,22 +251,22 @@ func (c *putCore) impossible() bool {
 	return false
 }
 
-// acks counts the slots that hold the write in the group where they are fewest, and all counted slots of that group.
+// acks finds the group with the fewest acks. It returns these acks, and the number of that group's counted slots.
 func (c *putCore) acks() (acks, n int) {
 	for g := range c.groups {
 		among := c.groups[g].counted()
-		if have, _ := c.groups[g].tally(among); g == 0 || have.w < acks {
-			acks, n = have.w, among.len()
+		if have, _ := c.groups[g].tally(among); g == 0 || have.W < acks {
+			acks, n = have.W, among.Len()
 		}
 	}
 	return acks, n
 }
 
-// late counts the primaries that have not acknowledged the write, in the group where they are most.
+// late returns the largest number of primaries in any group that have not acknowledged the write.
 func (c *putCore) late() (late int) {
 	for g := range c.groups {
-		have, _ := c.groups[g].tally(firstSlots(len(c.groups[g].slots)))
-		late = max(late, lateOf(len(c.groups[g].slots)-have.pw, len(c.groups[g].slots)))
+		have, _ := c.groups[g].tally(quorum.FirstSlots(len(c.groups[g].slots)))
+		late = max(late, lateOf(len(c.groups[g].slots)-have.PW, len(c.groups[g].slots)))
 	}
 	return late
 }
@@ -293,29 +283,29 @@ func (c *putCore) anyPending() bool {
 	return false
 }
 
-// shortfall is a parameter that is not reached: what it asks for and what was reached among the n slots of a quorum.
+// shortfall describes a parameter (w, pw or dw) that a write has not met among the n slots of a quorum.
 type shortfall struct {
 	parameter        string
 	required, got, n int
 	region           string // of the quorum
 }
 
-// missing names the parameter that is not reached: first one that cannot be reached any more, in any group.
+// missing returns a parameter that the write has not met. It prefers one that is out of reach, in any group.
 func (c *putCore) missing() shortfall {
 	for _, hopeless := range []bool{true, false} {
 		for g := range c.groups {
 			for _, q := range c.groups[g].quorums() {
-				have, by := c.groups[g].tally(q.among)
+				have, by := c.groups[g].tally(q.Among)
 				if !hopeless {
 					by = have
 				}
-				switch goal, n := q.goal, q.among.len(); {
-				case by.w < goal.w:
-					return shortfall{"w", goal.w, have.w, n, q.region}
-				case by.pw < goal.pw:
-					return shortfall{"pw", goal.pw, have.pw, n, q.region}
-				case by.dw < goal.dw:
-					return shortfall{"dw", goal.dw, have.dw, n, q.region}
+				switch goal, n := q.Goal, q.Among.Len(); {
+				case by.W < goal.W:
+					return shortfall{"w", goal.W, have.W, n, q.Region}
+				case by.PW < goal.PW:
+					return shortfall{"pw", goal.PW, have.PW, n, q.Region}
+				case by.DW < goal.DW:
+					return shortfall{"dw", goal.DW, have.DW, n, q.Region}
 				}
 			}
 		}
@@ -330,7 +320,7 @@ func (c *putCore) failedParts() (out []part) {
 		counted := c.groups[g].counted()
 		for i, s := range c.groups[g].slots {
 			for _, p := range []part{s.primary, s.standIn} {
-				if p.state == failed && counted.has(i) {
+				if p.state == failed && counted.Has(i) {
 					out = append(out, p)
 				}
 			}
@@ -346,46 +336,46 @@ func (c *putCore) failures() (out []failure) {
 	return out
 }
 
-// refuser is a counted node that refused the write because it was made for another epoch of the layout; zero: none did.
+// refuser returns a counted node that refused the write because of its epoch, or zero if there is none.
 func (c *putCore) refuser() ring.NodeID {
 	for _, p := range c.failedParts() {
-		if p.failure.word == wordEpoch {
+		if p.failure.word == peer.WordEpoch {
 			return p.node
 		}
 	}
 	return ring.NodeID{}
 }
 
-// outcomes tells what became of each place, once.
-func (c *putCore) outcomes(name func(ring.NodeID) string) []ReplicaOutcome {
-	var out []ReplicaOutcome
-	var told []destination
-	tell := func(p part, target ring.NodeID) {
+// outcomes lists the result of each destination once.
+func (c *putCore) outcomes(name func(ring.NodeID) string) []peer.ReplicaOutcome {
+	var out []peer.ReplicaOutcome
+	var listed []destination
+	add := func(p part, target ring.NodeID) {
 		if len(c.groups) > 1 {
-			if slices.Contains(told, destination{p.node, target}) {
+			if slices.Contains(listed, destination{p.node, target}) {
 				return
 			}
-			told = append(told, destination{p.node, target})
+			listed = append(listed, destination{p.node, target})
 		}
 		out = append(out, p.outcome(name, target == ring.NodeID{}))
 	}
 	for g := range c.groups {
 		for i := range c.groups[g].slots {
 			s := &c.groups[g].slots[i]
-			tell(s.primary, ring.NodeID{})
+			add(s.primary, ring.NodeID{})
 			for _, p := range s.replaced {
-				tell(p, s.primary.node)
+				add(p, s.primary.node)
 			}
 			if s.standIn.node != (ring.NodeID{}) {
-				tell(s.standIn, s.primary.node)
+				add(s.standIn, s.primary.node)
 			}
 		}
 	}
 	return out
 }
 
-func (p part) outcome(name func(ring.NodeID) string, primary bool) ReplicaOutcome {
-	o := ReplicaOutcome{Node: p.node, Name: name(p.node), Role: role(primary)}
+func (p part) outcome(name func(ring.NodeID) string, primary bool) peer.ReplicaOutcome {
+	o := peer.ReplicaOutcome{Node: p.node, Name: name(p.node), Role: role(primary)}
 	switch {
 	case p.state == acked && !primary:
 		o.Outcome = "hinted"
@@ -396,7 +386,7 @@ func (p part) outcome(name func(ring.NodeID) string, primary bool) ReplicaOutcom
 	case p.state == failed:
 		o.Outcome, o.Detail = p.failure.word, p.failure.detail
 	default:
-		o.Outcome = "pending"
+		o.Outcome = peer.WordPending
 	}
 	return o
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -20,7 +22,7 @@ var changes = [][]string{
 	{"ABC", "BA"}, {"ABC", "ABD", "BDE"}, {"AB", "ABC", "BCD"}, {"ABC", "ABCDE"}, {"ABCD", "AB"},
 }
 
-func coreOf(g putGoal, rings []string) *putCore {
+func coreOf(g quorum.Goal, rings []string) *putCore {
 	var groups [][]ring.NodeID
 	for _, r := range rings {
 		groups = append(groups, ids(r))
@@ -30,7 +32,7 @@ func coreOf(g putGoal, rings []string) *putCore {
 
 // eachWrite goes through every goal and every outcome of every node of the rings, given out in some order, and calls
 // check after each answer with who acked, who fsynced and who failed.
-func eachWrite(rings []string, check func(c *putCore, g putGoal, acks, syncs, fails []ring.NodeID)) {
+func eachWrite(rings []string, check func(c *putCore, g quorum.Goal, acks, syncs, fails []ring.NodeID)) {
 	var nodes []ring.NodeID
 	for _, r := range rings {
 		for _, id := range ids(r) {
@@ -45,8 +47,8 @@ func eachWrite(rings []string, check func(c *putCore, g putGoal, acks, syncs, fa
 	}
 	n := len(rings[0])
 	for goal := range (n + 1) * (n + 1) * (n + 1) {
-		g := putGoal{w: goal % (n + 1), dw: goal / (n + 1) % (n + 1), pw: goal / (n + 1) / (n + 1)}
-		if g.dw > g.w {
+		g := quorum.Goal{W: goal % (n + 1), DW: goal / (n + 1) % (n + 1), PW: goal / (n + 1) / (n + 1)}
+		if g.DW > g.W {
 			continue // no request asks for that
 		}
 		for outcome := range outcomes {
@@ -87,14 +89,14 @@ func among(nodes, of []ring.NodeID) (n int) {
 // ring cannot count it any more.
 func TestPutCoreOfSeveralRingsExhaustively(t *testing.T) {
 	for _, rings := range changes {
-		eachWrite(rings, func(c *putCore, g putGoal, acks, syncs, fails []ring.NodeID) {
+		eachWrite(rings, func(c *putCore, g quorum.Goal, acks, syncs, fails []ring.NodeID) {
 			enough, impossible, weakest := true, false, 99
 			for _, r := range rings {
 				of := ids(r)
-				want := g.among(len(of))
+				want := g.Among(len(of))
 				a, s, left := among(of, acks), among(of, syncs), len(of)-among(of, acks)-among(of, fails)
-				enough = enough && a >= want.w && s >= want.dw && a >= want.pw
-				impossible = impossible || a+left < want.w || s+left < want.dw || a+left < want.pw
+				enough = enough && a >= want.W && s >= want.DW && a >= want.PW
+				impossible = impossible || a+left < want.W || s+left < want.DW || a+left < want.PW
 				weakest = min(weakest, a)
 			}
 			if got, _ := c.acks(); c.enough() != enough || c.impossible() != impossible || got != weakest || enough && impossible {
@@ -108,8 +110,8 @@ func TestPutCoreOfSeveralRingsExhaustively(t *testing.T) {
 func TestReadsOfAnyRingMeetTheWrite(t *testing.T) {
 	for _, rings := range changes {
 		met := 0
-		eachWrite(rings, func(c *putCore, g putGoal, acks, syncs, _ []ring.NodeID) {
-			if g.dw+g.pw+len(syncs) > 0 || !c.enough() {
+		eachWrite(rings, func(c *putCore, g quorum.Goal, acks, syncs, _ []ring.NodeID) {
+			if g.DW+g.PW+len(syncs) > 0 || !c.enough() {
 				return
 			}
 			for _, r := range rings {
@@ -121,8 +123,8 @@ func TestReadsOfAnyRingMeetTheWrite(t *testing.T) {
 							quorum = append(quorum, id)
 						}
 					}
-					if len(quorum)+g.w > len(of) && among(quorum, acks) == 0 {
-						t.Fatalf("%v, w=%d acked by %v, is missed by %v of %s", rings, g.w, acks, quorum, r)
+					if len(quorum)+g.W > len(of) && among(quorum, acks) == 0 {
+						t.Fatalf("%v, w=%d acked by %v, is missed by %v of %s", rings, g.W, acks, quorum, r)
 					}
 					met++
 				}
@@ -138,19 +140,20 @@ func TestReadsOfAnyRingMeetTheWrite(t *testing.T) {
 // meet in any ring.
 func TestWordsMeetInAnyRing(t *testing.T) {
 	sizes := append(slices.Clone(changes), []string{"ABC", "ABCDE"}, []string{"ABCDE", "AB"}, []string{"AB", "ABC"}, []string{"ABCDE", "ABC", "ABCD"})
+	const majority, all = quorum.Majority, quorum.All
 	for _, rings := range sizes {
-		for _, words := range [][2]int{{Quorum, Quorum}, {All, 1}, {1, All}, {All, Quorum}, {Quorum, All}} {
+		for _, words := range [][2]int{{majority, majority}, {all, 1}, {1, all}, {all, majority}, {majority, all}} {
 			for _, r := range rings {
 				n := len(r)
-				g := putGoal{w: words[0], dw: AsW}.among(n)
-				if g.dw != g.w || g.w < 1 || g.w > n || g.w+count(words[1], n) <= n {
-					t.Errorf("%v: %+v and r=%d of %s", words, g, count(words[1], n), r)
+				g := quorum.Goal{W: words[0], DW: quorum.AsW}.Among(n)
+				if g.DW != g.W || g.W < 1 || g.W > n || g.W+quorum.Count(words[1], n) <= n {
+					t.Errorf("%v: %+v and r=%d of %s", words, g, quorum.Count(words[1], n), r)
 				}
 			}
 		}
 	}
-	for _, tc := range []struct{ k, n, want int }{{1, 3, 1}, {3, 2, 2}, {3, 5, 3}, {Quorum, 1, 1}, {Quorum, 2, 2}, {Quorum, 4, 3}, {All, 4, 4}} {
-		if got := count(tc.k, tc.n); got != tc.want {
+	for _, tc := range []struct{ k, n, want int }{{1, 3, 1}, {3, 2, 2}, {3, 5, 3}, {majority, 1, 1}, {majority, 2, 2}, {majority, 4, 3}, {all, 4, 4}} {
+		if got := quorum.Count(tc.k, tc.n); got != tc.want {
 			t.Errorf("%d of %d is %d, want %d", tc.k, tc.n, got, tc.want)
 		}
 	}
@@ -164,8 +167,8 @@ func TestStandInsOfSeveralRings(t *testing.T) {
 	for _, standIns := range [][2]ring.NodeID{{x, x}, {x, y}} {
 		for late := range 2 {
 			for outcome := range 3 {
-				c := newPutCore(putGoal{w: 1}, ids("ABC"), ids("ADE"))
-				c.addFailure(destination{node: a}, failure{word: wordDown})
+				c := newPutCore(quorum.Goal{W: 1}, ids("ABC"), ids("ADE"))
+				c.addFailure(destination{node: a}, failure{word: peer.WordDown})
 				c.setStandIn(0, 0, standIns[0])
 				if late == 0 {
 					c.setStandIn(1, 0, standIns[1])
@@ -174,7 +177,7 @@ func TestStandInsOfSeveralRings(t *testing.T) {
 				case 0:
 					c.addAck(destination{x, a}, true)
 				case 1:
-					c.addFailure(destination{x, a}, failure{word: wordFull})
+					c.addFailure(destination{x, a}, failure{word: peer.WordFull})
 				}
 				if late == 1 {
 					c.setStandIn(1, 0, standIns[1])
@@ -194,9 +197,9 @@ func TestStandInsOfSeveralRings(t *testing.T) {
 
 // A node that is a primary in one ring and stands in for another node in the other is two places.
 func TestPrimaryThatStandsInElsewhere(t *testing.T) {
-	c := newPutCore(putGoal{w: 2}, ids("ABC"), ids("BCD"))
+	c := newPutCore(quorum.Goal{W: 2}, ids("ABC"), ids("BCD"))
 	a, b, d := ids("A")[0], ids("B")[0], ids("D")[0]
-	c.addFailure(destination{node: d}, failure{word: wordDown})
+	c.addFailure(destination{node: d}, failure{word: peer.WordDown})
 	c.setStandIn(1, 2, a)
 	c.addAck(destination{node: a}, true)
 	c.addAck(destination{node: b}, true)

@@ -56,7 +56,7 @@ func TestARetryAfterAShortContextInASplitIsRecognised(t *testing.T) {
 		defer w.close()
 		own, _ := w.primaries("k")
 		first, seen := missTen(w, own[0], own[2])
-		w.setFault(func(int, int, string) *fault { return &fault{lost: true} })
+		w.setFault(func(int, int, string) *fault { return &fault{Lost: true} })
 		if _, err := w.put(own[2], PutRequest{Key: "k", HasContext: true, W: 1, Write: vclock.Write{Value: []byte("last"), Context: seen}}); err != nil {
 			t.Fatal(err)
 		}

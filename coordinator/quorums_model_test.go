@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -28,7 +29,7 @@ type quorumsModel struct {
 // down holds a hint of the write.
 func TestReadsMeetAcknowledgedWrites(t *testing.T) {
 	seeds := uint64(300)
-	if testing.Short() { // for the race detector
+	if tier.Race {
 		seeds = 30
 	}
 	for seed := range seeds {
@@ -66,11 +67,11 @@ func (m *quorumsModel) faults(misses int, answerLost bool) func(from, to int, en
 	return func(from, to int, endpoint string) *fault {
 		switch {
 		case m.down[m.nodes[from].id] || m.down[m.nodes[to].id]:
-			return &fault{notSent: true}
+			return &fault{Down: true}
 		case to == misses && endpoint == EndpointMerge:
-			return &fault{lost: !answerLost, lostReply: answerLost}
+			return &fault{Lost: !answerLost, Broken: answerLost}
 		case to == m.slow:
-			return &fault{delay: 10 * time.Millisecond}
+			return &fault{Delay: 10 * time.Millisecond}
 		}
 		return nil
 	}

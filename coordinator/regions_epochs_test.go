@@ -8,6 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/peernet"
+	"github.com/dunlindb/dunlin/internal/quorum"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -80,11 +83,11 @@ func (w *world) writeAndRead(e *ring.Epochs, key string, random *rand.Rand) (ack
 	for _, m := range e.Members() {
 		members = append(members, w.nodes[m.ID[0]-1])
 	}
-	asked, word, refusing := members[random.IntN(len(members))], []int{Local, Local, Each}[random.IntN(3)], random.Uint32()&random.Uint32()
+	asked, word, refusing := members[random.IntN(len(members))], []int{quorum.Local, quorum.Local, quorum.Each}[random.IntN(3)], random.Uint32()&random.Uint32()
 	w.know(e)
 	w.setFault(func(_, to int, endpoint string) *fault {
 		if endpoint == EndpointMerge && refusing&(1<<to) != 0 {
-			return &fault{refused: true}
+			return &fault{Err: peernet.ErrStopping}
 		}
 		return nil
 	})
@@ -94,7 +97,7 @@ func (w *world) writeAndRead(e *ring.Epochs, key string, random *rand.Rand) (ack
 	enough := true
 	for _, r := range e.Rings() {
 		regions := []string{asked.region()}
-		if word == Each {
+		if word == quorum.Each {
 			regions = r.Regions()
 		}
 		for _, region := range regions {
@@ -109,7 +112,7 @@ func (w *world) writeAndRead(e *ring.Epochs, key string, random *rand.Rand) (ack
 	}
 	w.setFault(func(_, to int, _ string) *fault {
 		if holds(w.nodes[to]) {
-			return &fault{delay: 5 * time.Millisecond}
+			return &fault{Delay: 5 * time.Millisecond}
 		}
 		return nil
 	})
@@ -119,11 +122,11 @@ func (w *world) writeAndRead(e *ring.Epochs, key string, random *rand.Rand) (ack
 			w.t.Fatal(err)
 		}
 		for _, n := range members {
-			if word == Local && n.region() != asked.region() {
+			if word == quorum.Local && n.region() != asked.region() {
 				continue
 			}
 			w.know(by, n)
-			got, err := n.c.Get(w.t.Context(), GetRequest{Bucket: "b", Key: key, R: Local, noRepair: true})
+			got, err := n.c.Get(w.t.Context(), GetRequest{Bucket: "b", Key: key, R: quorum.Local, noRepair: true})
 			if err != nil || len(values(got.Object)) != 1 {
 				w.t.Fatalf("%s with w=%d through node %d, read by epoch %d through node %d: %q, %v", key, word, asked.index, r.Epoch(), n.index, values(got.Object), err)
 			}
@@ -141,11 +144,11 @@ func TestAForwardedWriteKeepsItsWordAcrossTheFirstChange(t *testing.T) {
 		_, other := w.in("nyc", "k")
 		w.know(w.live(1, old, next))
 		w.know(w.live(1, old), other)
-		w.betweenRegions(fault{refused: true})
+		w.betweenRegions(fault{Err: peernet.ErrStopping})
 		if _, err := w.put(other, localPut("k", value("v"))); err != nil {
 			t.Errorf("w=local: %v", err)
 		}
-		_, err := w.put(other, PutRequest{Key: "k", Write: value("v"), W: Each})
+		_, err := w.put(other, PutRequest{Key: "k", Write: value("v"), W: quorum.Each})
 		wantQuorumError(t, err, "in region london")
 	})
 }
@@ -157,7 +160,7 @@ func TestALocalWriteLearnsNoEpochFromAfar(t *testing.T) {
 		own, _ := w.in("nyc", "k")
 		w.know(w.live(2, w.ringOf(2, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11)), w.nodes[4:]...)
 		for _, n := range own[1:] {
-			n.full, n.merging = ErrOverloaded, func() { time.Sleep(time.Millisecond) }
+			n.full, n.merging = replica.ErrOverloaded, func() { time.Sleep(time.Millisecond) }
 		}
 		_, err := w.put(own[0], localPut("k", value("v")))
 		if wantQuorumError(t, err, "in region nyc, too few replicas could store"); own[0].learns.Load() > 0 {

@@ -10,6 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/peernet"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/vclock"
@@ -68,12 +71,12 @@ func (w *world) farCalls() (out []string) {
 }
 
 func localPut(key string, write vclock.Write) PutRequest {
-	return PutRequest{Key: key, Write: write, W: Local, DW: AsW, R: Local, Sloppy: true}
+	return PutRequest{Key: key, Write: write, W: quorum.Local, DW: quorum.AsW, R: quorum.Local, Sloppy: true}
 }
 
 func wantQuorumError(t *testing.T, err error, text string) {
 	t.Helper()
-	if _, ok := errors.AsType[*QuorumError](err); !ok || !strings.Contains(err.Error(), text) {
+	if _, ok := errors.AsType[*peer.QuorumError](err); !ok || !strings.Contains(err.Error(), text) {
 		t.Errorf("got %v, want a QuorumError with %q", err, text)
 	}
 }
@@ -104,16 +107,16 @@ func localRequests(t *testing.T, w *world, n *testNode, prefix string) {
 	}
 	put(short)
 	add := increment(1)
-	add.Key, add.W, add.R = prefix+"count", Local, Local
+	add.Key, add.W, add.R = prefix+"count", quorum.Local, quorum.Local
 	for _, want := range []string{"1", "2"} {
 		if res, err := w.change(n, add); err != nil || typedValue(res.Object) != want {
 			t.Fatalf("counter %q, %v", typedValue(res.Object), err)
 		}
 	}
-	if got, err := w.get(n, prefix+"plain", Local); err != nil || got.N != 3 || !slices.Equal(values(got.Object), []string{"v"}) {
+	if got, err := w.get(n, prefix+"plain", quorum.Local); err != nil || got.N != 3 || !slices.Equal(values(got.Object), []string{"v"}) {
 		t.Fatalf("read %+v, %v", got, err)
 	}
-	page, err := n.c.List(t.Context(), ListRequest{Bucket: "b", Prefix: prefix, Limit: 10, R: Local})
+	page, err := n.c.List(t.Context(), ListRequest{Bucket: "b", Prefix: prefix, Limit: 10, R: quorum.Local})
 	if want := []string{prefix + "count", prefix + "once", prefix + "plain", prefix + "short"}; err != nil || !slices.Equal(page.Keys, want) {
 		t.Fatalf("listed %q, %v", page.Keys, err)
 	}
@@ -121,8 +124,8 @@ func localRequests(t *testing.T, w *world, n *testNode, prefix string) {
 
 func TestLocalRequestsWaitForNoOtherRegion(t *testing.T) {
 	for name, f := range map[string]fault{
-		"slow": {delay: 150 * time.Millisecond}, "cut off": {lost: true}, "dead": {notSent: true}, "overloaded": {refused: true},
-		"answers are lost": {delay: 5 * time.Second, lostReply: true},
+		"slow": {Delay: 150 * time.Millisecond}, "cut off": {Lost: true}, "dead": {Down: true}, "overloaded": {Err: peernet.ErrStopping},
+		"answers are lost": {Delay: 5 * time.Second, Broken: true},
 	} {
 		for _, oneDown := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", a neighbour down: ", oneDown), func(t *testing.T) {
@@ -133,7 +136,7 @@ func TestLocalRequestsWaitForNoOtherRegion(t *testing.T) {
 						case from/4 != to/4:
 							return &f
 						case oneDown && to == 3:
-							return &fault{notSent: true}
+							return &fault{Down: true}
 						}
 						return nil
 					})
@@ -160,14 +163,14 @@ func TestLocalRequestsWaitForNoOtherRegion(t *testing.T) {
 func TestALocalWriteReachesAllRegionsInTheBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newCities(t)
-		w.betweenRegions(fault{delay: 150 * time.Millisecond})
+		w.betweenRegions(fault{Delay: 150 * time.Millisecond})
 		_, other := w.in("nyc", "k")
 		req := localPut("k", value("v"))
-		req.Trace = NewTrace()
+		req.Trace = peer.NewTrace()
 		if res, err := w.put(other, req); err != nil || res.Late < 6 {
 			t.Fatalf("late %d, %v", res.Late, err)
 		}
-		if !slices.ContainsFunc(req.Trace.Events(), func(e TraceEvent) bool { return e.Kind == "send" && e.Detail == "region tokyo" }) {
+		if !slices.ContainsFunc(req.Trace.Events(), func(e peer.TraceEvent) bool { return e.Kind == "send" && e.Detail == "region tokyo" }) {
 			t.Errorf("the trace names no region: %v", req.Trace.Events())
 		}
 		time.Sleep(time.Second)
@@ -193,16 +196,16 @@ func TestWhichPrimariesAWriteCounts(t *testing.T) {
 		w, dw, pw int
 		want      string // in the error; "": none
 	}{
-		{Local, AsW, 2, ""},
-		{Local, Local, Quorum, ""},
-		{Quorum, AsW, 0, ""},
-		{6, 0, Local, ""},
-		{Local, 0, 3, "pw=3 of N=3, acked 2: in region nyc,"},
-		{Local, All, 0, "dw=3 of N=3, acked 2: in region nyc,"},
-		{Each, 0, 0, "w=2 of N=3, acked 1: in region london,"},
-		{Local, Each, 0, "dw=2 of N=3, acked 1: in region london,"},
-		{1, 0, Each, "pw=2 of N=3, acked 1: in region london,"},
-		{7, 0, Local, "w=7 of N=9, acked 6: too few"},
+		{quorum.Local, quorum.AsW, 2, ""},
+		{quorum.Local, quorum.Local, quorum.Majority, ""},
+		{quorum.Majority, quorum.AsW, 0, ""},
+		{6, 0, quorum.Local, ""},
+		{quorum.Local, 0, 3, "pw=3 of N=3, acked 2: in region nyc,"},
+		{quorum.Local, quorum.All, 0, "dw=3 of N=3, acked 2: in region nyc,"},
+		{quorum.Each, 0, 0, "w=2 of N=3, acked 1: in region london,"},
+		{quorum.Local, quorum.Each, 0, "dw=2 of N=3, acked 1: in region london,"},
+		{1, 0, quorum.Each, "pw=2 of N=3, acked 1: in region london,"},
+		{7, 0, quorum.Local, "w=7 of N=9, acked 6: too few"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newCities(t)
@@ -211,9 +214,9 @@ func TestWhichPrimariesAWriteCounts(t *testing.T) {
 			w.setFault(func(_, to int, endpoint string) *fault {
 				if slices.Contains([]*testNode{nyc[2], london[1], london[2]}, w.nodes[to]) && endpoint != EndpointPing {
 					if endpoint == EndpointMerge {
-						return &fault{delay: 100 * time.Millisecond, lostReply: true} // after all others have answered
+						return &fault{Delay: 100 * time.Millisecond, Broken: true} // after all others have answered
 					}
-					return &fault{refused: true}
+					return &fault{Err: peernet.ErrStopping}
 				}
 				return nil
 			})
@@ -234,14 +237,14 @@ func TestNumbersBesideEachCountAllRegions(t *testing.T) {
 		london, _ := w.in("london", "k")
 		w.setFault(func(_, to int, endpoint string) *fault {
 			if w.nodes[to] == london[0] && endpoint == EndpointMerge {
-				return &fault{delay: 100 * time.Millisecond, lostReply: true}
+				return &fault{Delay: 100 * time.Millisecond, Broken: true}
 			}
 			return nil
 		})
-		if _, err := w.put(other, PutRequest{Key: "k", Write: value("v"), W: Each, DW: 6, PW: 8}); err != nil {
+		if _, err := w.put(other, PutRequest{Key: "k", Write: value("v"), W: quorum.Each, DW: 6, PW: 8}); err != nil {
 			t.Errorf("dw=6 and pw=8 with eight primaries: %v", err)
 		}
-		_, err := w.put(other, PutRequest{Key: "k", Write: value("v"), W: Each, PW: 9})
+		_, err := w.put(other, PutRequest{Key: "k", Write: value("v"), W: quorum.Each, PW: 9})
 		wantQuorumError(t, err, "pw=9 of N=9")
 	})
 }
@@ -253,18 +256,18 @@ func TestWhichPrimariesAReadCounts(t *testing.T) {
 		r, pr int
 		want  string
 	}{
-		{"nyc", Local, 0, "nyc 2 0 of 3"},
-		{"nyc", Local, All, "nyc 2 3 of 3"},
-		{"nyc", 1, Local, "nyc 1 2 of 3"},
+		{"nyc", quorum.Local, 0, "nyc 2 0 of 3"},
+		{"nyc", quorum.Local, quorum.All, "nyc 2 3 of 3"},
+		{"nyc", 1, quorum.Local, "nyc 1 2 of 3"},
 		{"nyc", 2, 0, " 2 0 of 9"},
-		{"nyc", Quorum, Local, " 5 8 of 9"},
-		{"nyc", Each, 0, " 8 0 of 9"},
-		{"nyc", Local, Each, " 8 8 of 9"},
-		{"paris", Local, Local, " 5 5 of 9"}, // a region without copies
-		{"", Local, 0, " 8 0 of 9"},          // a node that is no member
+		{"nyc", quorum.Majority, quorum.Local, " 5 8 of 9"},
+		{"nyc", quorum.Each, 0, " 8 0 of 9"},
+		{"nyc", quorum.Local, quorum.Each, " 8 8 of 9"},
+		{"paris", quorum.Local, quorum.Local, " 5 5 of 9"}, // a region without copies
+		{"", quorum.Local, 0, " 8 0 of 9"},                 // a node that is no member
 	} {
-		q := origin{true, tc.from}.readQuorum(w.ring, 0, tc.r, tc.pr)
-		if got := fmt.Sprintf("%s %d %d of %d", q.region, q.r, q.pr, len(q.primaries)); got != tc.want {
+		q := quorum.InRegion(tc.from).Read(w.ring, 0, tc.r, tc.pr)
+		if got := fmt.Sprintf("%s %d %d of %d", q.Region, q.R, q.PR, len(q.Primaries)); got != tc.want {
 			t.Errorf("%+v: got %q", tc, got)
 		}
 	}
@@ -275,21 +278,21 @@ func TestALocalRequestTakesNoDetour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newCities(t)
 		own, other := w.in("nyc", "k")
-		if _, err := w.put(other, PutRequest{Key: "k", Write: value("v"), W: All}); err != nil {
+		if _, err := w.put(other, PutRequest{Key: "k", Write: value("v"), W: quorum.All}); err != nil {
 			t.Fatal(err)
 		}
 		w.takeCalls()
 		w.setFault(func(_, to int, _ string) *fault {
 			if slices.Contains(own, w.nodes[to]) {
-				return &fault{notSent: true}
+				return &fault{Down: true}
 			}
 			return nil
 		})
 		_, err := w.put(other, localPut("k", value("x")))
 		wantQuorumError(t, err, "w=2 of N=3, acked 0: in region nyc, too few")
-		_, err = other.c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: Local, Sloppy: true})
+		_, err = other.c.Get(t.Context(), GetRequest{Bucket: "b", Key: "k", R: quorum.Local, Sloppy: true})
 		wantQuorumError(t, err, "r=2 of N=3, acked 0: in region nyc, too few")
-		_, err = other.c.List(t.Context(), ListRequest{Bucket: "b", Limit: 5, R: Local})
+		_, err = other.c.List(t.Context(), ListRequest{Bucket: "b", Limit: 5, R: quorum.Local})
 		wantQuorumError(t, err, "r=2 of N=3, acked 0: in region nyc, too few")
 		if far := w.farCalls(); len(far) > 0 {
 			t.Errorf("other regions were asked: %v", far)
@@ -311,7 +314,7 @@ func TestOtherRequestsTryNearNodesFirst(t *testing.T) {
 		for _, n := range own {
 			other.c.peers.Latency.Add(n.id, 50*time.Millisecond)
 		}
-		if _, err := w.put(other, PutRequest{Key: "k", Write: value("v"), W: All}); err != nil {
+		if _, err := w.put(other, PutRequest{Key: "k", Write: value("v"), W: quorum.All}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := w.get(other, "k", 3); err != nil {
@@ -327,14 +330,14 @@ func TestALocalReadHedgesAndRepairsInItsRegion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newCities(t)
 		own, _ := w.in("nyc", "k")
-		w.setFault(func(int, int, string) *fault { return &fault{refused: true} })
+		w.setFault(func(int, int, string) *fault { return &fault{Err: peernet.ErrStopping} })
 		if _, err := w.put(own[0], PutRequest{Key: "k", Write: value("v"), W: 1}); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
 		w.takeCalls()
-		w.setFault(func(int, int, string) *fault { return &fault{delay: 100 * time.Millisecond} })
-		if _, err := w.get(own[0], "k", Local); err != nil {
+		w.setFault(func(int, int, string) *fault { return &fault{Delay: 100 * time.Millisecond} })
+		if _, err := w.get(own[0], "k", quorum.Local); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
@@ -381,7 +384,7 @@ func TestGossipCountsOnlyForFarMembers(t *testing.T) {
 			w.setDown(n, true)
 		}
 		localRequests(t, w, w.nodes[0], "")
-		_, err := w.put(w.nodes[0], PutRequest{Key: "k", Write: value("v"), W: Each})
+		_, err := w.put(w.nodes[0], PutRequest{Key: "k", Write: value("v"), W: quorum.Each})
 		wantQuorumError(t, err, "in region london, too few replicas of the key are alive")
 	})
 }
@@ -393,7 +396,7 @@ func TestAFarMemberHasLongerForAPing(t *testing.T) {
 		tokyo, _ := w.in("tokyo", "k")
 		w.setFault(func(_, to int, _ string) *fault {
 			if w.nodes[to] == nyc[1] || w.nodes[to] == tokyo[0] {
-				return &fault{delay: 1900 * time.Millisecond}
+				return &fault{Delay: 1900 * time.Millisecond}
 			}
 			return nil
 		})
@@ -413,7 +416,7 @@ func TestAFarMemberHasLongerForAPing(t *testing.T) {
 func TestASessionLeavesItsRegionOnlyForAMissingWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newCities(t)
-		w.betweenRegions(fault{refused: true})
+		w.betweenRegions(fault{Err: peernet.ErrStopping})
 		res, err := w.put(w.nodes[8], localPut("k", value("v")))
 		if err != nil {
 			t.Fatal(err)
@@ -424,7 +427,7 @@ func TestASessionLeavesItsRegionOnlyForAMissingWrite(t *testing.T) {
 		read := func(n *testNode) (GetResult, error) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
-			return n.c.Get(ctx, GetRequest{Bucket: "b", Key: "k", R: Local, Sloppy: true, Seen: []session.Name{seen}, Hears: session.One, noRepair: true})
+			return n.c.Get(ctx, GetRequest{Bucket: "b", Key: "k", R: quorum.Local, Sloppy: true, Seen: []session.Name{seen}, Hears: session.One, noRepair: true})
 		}
 		w.takeCalls()
 		if _, err := read(w.nodes[9]); err != nil || len(w.farCalls()) > 0 {
@@ -434,7 +437,7 @@ func TestASessionLeavesItsRegionOnlyForAMissingWrite(t *testing.T) {
 		wantQuorumError(t, err, "")
 		w.setFault(func(_, to int, _ string) *fault {
 			if w.nodes[to].region() == "london" {
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			}
 			return nil
 		})
@@ -445,7 +448,7 @@ func TestASessionLeavesItsRegionOnlyForAMissingWrite(t *testing.T) {
 		}
 		w.setFault(nil)
 		for want, atLeast := range []int{2, seen.Late + 1} { // in this order: the second listing repairs nyc
-			page, err := w.nodes[0].c.List(t.Context(), ListRequest{Bucket: "b", Limit: 5, R: Local, AtLeast: atLeast})
+			page, err := w.nodes[0].c.List(t.Context(), ListRequest{Bucket: "b", Limit: 5, R: quorum.Local, AtLeast: atLeast})
 			if err != nil || len(page.Keys) != want {
 				t.Errorf("at least %d: listed %q, %v", atLeast, page.Keys, err)
 			}
@@ -455,7 +458,7 @@ func TestASessionLeavesItsRegionOnlyForAMissingWrite(t *testing.T) {
 
 // A node of an earlier release knows neither word, and ignores unknown flags.
 func TestLocalAndEachTravelAsQuorum(t *testing.T) {
-	words := []int{Local, Each, Quorum, 1}
+	words := []int{quorum.Local, quorum.Each, quorum.Majority, 1}
 	for i := range 256 {
 		req := PutRequest{Bucket: "b", Key: "k", W: words[i%4], DW: words[i/4%4], PW: words[i/16%4], R: words[i/64]}
 		m := putMessage{req: req}
@@ -468,7 +471,7 @@ func TestLocalAndEachTravelAsQuorum(t *testing.T) {
 		open(d, 16)
 		_, _, _, _, _ = d.Uint(), d.Uint(), d.String(maxBucket), d.String(maxKey), d.Uint()
 		for range 4 {
-			if k := d.Int(); k != Quorum && k != 1 {
+			if k := d.Int(); k != quorum.Majority && k != 1 {
 				t.Fatalf("%+v has %d on the wire", req, k)
 			}
 		}
@@ -491,8 +494,8 @@ func TestWithOneRegionLocalAndEachAreQuorum(t *testing.T) {
 		})
 		return out
 	}
-	want := outcome(Quorum)
-	if local, each := outcome(Local), outcome(Each); local != want || each != want || strings.Contains(want, "region") {
+	want := outcome(quorum.Majority)
+	if local, each := outcome(quorum.Local), outcome(quorum.Each); local != want || each != want || strings.Contains(want, "region") {
 		t.Errorf("quorum:\n%slocal:\n%seach:\n%s", want, local, each)
 	}
 }

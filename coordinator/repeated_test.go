@@ -34,7 +34,7 @@ func TestReplacesThatAreRepeatedCrosswiseLeaveAValue(t *testing.T) {
 		}
 		w.setFault(func(_, _ int, endpoint string) *fault {
 			if endpoint == EndpointMerge {
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			}
 			return nil
 		})
@@ -47,11 +47,11 @@ func TestReplacesThatAreRepeatedCrosswiseLeaveAValue(t *testing.T) {
 			return func(from, to int, endpoint string) *fault {
 				switch {
 				case endpoint == EndpointMerge && merge == 0:
-					return &fault{lost: true}
+					return &fault{Lost: true}
 				case endpoint == EndpointMerge:
-					return &fault{delay: merge}
+					return &fault{Delay: merge}
 				case from != own[2].index && to != own[2].index:
-					return &fault{delay: 500 * time.Millisecond}
+					return &fault{Delay: 500 * time.Millisecond}
 				}
 				return nil
 			}
@@ -98,7 +98,7 @@ func TestAnExpiredFirstCopyLeavesTheSecondOneAlone(t *testing.T) {
 		}
 		w.setFault(func(_, _ int, endpoint string) *fault {
 			if endpoint == EndpointMerge {
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			}
 			return nil
 		})
@@ -145,7 +145,7 @@ func TestARetryDoesNotWinOverALaterWriteByAHint(t *testing.T) {
 		}
 		w.setFault(func(_, to int, endpoint string) *fault { // the third replica is slow, and misses both
 			if to == own[2].index && endpoint == EndpointMerge {
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			}
 			return nil
 		})
@@ -247,17 +247,17 @@ func TestTwoReplacesAndALateMessageLeaveAValue(t *testing.T) {
 			between := func(m, n *testNode) bool { return from == m.index && to == n.index || from == n.index && to == m.index }
 			switch {
 			case merge && time.Since(began) < time.Second && from == a.index: // x, first attempt
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			case merge && time.Since(began) < 4*time.Second && from == b.index && to == a.index: // y, first attempt
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			case merge && time.Since(began) < 4*time.Second && from == b.index && to == c.index:
-				return &fault{delay: 4 * time.Second}
+				return &fault{Delay: 4 * time.Second}
 			case merge && between(c, a):
-				return &fault{delay: 800 * time.Millisecond}
+				return &fault{Delay: 800 * time.Millisecond}
 			case between(a, b), from == c.index && to == a.index:
-				return &fault{delay: 200 * time.Millisecond}
+				return &fault{Delay: 200 * time.Millisecond}
 			case between(a, c):
-				return &fault{delay: 5 * time.Millisecond}
+				return &fault{Delay: 5 * time.Millisecond}
 			}
 			return nil
 		})

@@ -34,7 +34,7 @@ func TestRandomRetries(t *testing.T) {
 			n := func(n int) int { mu.Lock(); defer mu.Unlock(); return rnd.IntN(n) }
 			ms := func(most int) time.Duration { return time.Duration(n(most)) * time.Millisecond }
 			w.setFault(func(int, int, string) *fault {
-				return [...]*fault{{lost: true}, {lostReply: true}, {notSent: true}, {delay: ms(900)}, {delay: ms(200)}, nil, nil, nil, nil, nil}[n(10)]
+				return [10]*fault{{Lost: true}, {Broken: true}, {Down: true}, {Delay: ms(900)}, {Delay: ms(200)}}[n(10)]
 			})
 			for _, x := range w.nodes {
 				x.minting = func() { time.Sleep(time.Duration(n(3)/2) * ms(1200)) }

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -14,7 +15,7 @@ func (w *world) cutOff(n *testNode) {
 	w.setDown(n, true)
 	w.setFault(func(from, to int, _ string) *fault {
 		if from == n.index || to == n.index {
-			return &fault{notSent: true}
+			return &fault{Down: true}
 		}
 		return nil
 	})
@@ -40,7 +41,7 @@ func TestTwoRetriesUnderLWWLeaveOneValue(t *testing.T) {
 		}
 		w.setFault(func(_, _ int, endpoint string) *fault {
 			if endpoint == EndpointMerge {
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			}
 			return nil
 		})
@@ -137,7 +138,7 @@ func TestARetryThroughTheLastReplicaDoesNotWinOverALaterWrite(t *testing.T) {
 		w.comesBack(own[0])
 		w.setDown(own[1], true)
 		w.setDown(own[2], true)
-		if _, err := w.put(own[0], write("first", 2)); quorumError(t, err).Outcome != None {
+		if _, err := w.put(own[0], write("first", 2)); quorumError(t, err).Outcome != peer.None {
 			t.Errorf("the retry ends with %v", err)
 		}
 		w.setDown(own[1], false)
@@ -181,11 +182,11 @@ func firstPrimarysCopy(t *testing.T, ttl time.Duration, later func(write func(i 
 		switch {
 		case endpoint == EndpointPut && cut == nil:
 			cut = w.nodes[to]
-			return &fault{lostReply: true}
+			return &fault{Broken: true}
 		case cut != nil && from == cut.index && endpoint == EndpointMerge:
-			return &fault{lost: true}
+			return &fault{Lost: true}
 		case cut != nil && to == cut.index:
-			return &fault{notSent: true, delay: time.Millisecond}
+			return &fault{Down: true}
 		}
 		return nil
 	})

@@ -85,7 +85,7 @@ func TestAHiddenValueIsNotTakenForTheNextRequest(t *testing.T) {
 			req := PutRequest{Key: "k", Write: value(v), W: 1, R: 1}
 			req.Write.ID, req.Write.LastWriteWins = clientID(v[1]), true
 			if i == 0 {
-				w.setFault(func(_, _ int, _ string) *fault { return &fault{notSent: true} })
+				w.setFault(func(_, _ int, _ string) *fault { return &fault{Down: true} })
 			}
 			if _, err := w.put(own[i%2], req); err != nil {
 				t.Fatal(err)

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"slices"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -11,7 +12,7 @@ import (
 func (s *putShell) noteRoom(at destination, word string) {
 	switch {
 	case at.target != (ring.NodeID{}):
-	case word == wordFull:
+	case word == peer.WordFull:
 		s.c.peers.Full.Add(at.node)
 	case word == "" && !s.req.Write.Deleted:
 		s.c.peers.Full.Remove(at.node)
@@ -37,11 +38,11 @@ func (s *putShell) noRoom() error {
 	}
 	for id, is := range full {
 		if is {
-			core.addFailure(destination{node: id}, failure{word: wordFull, detail: "it had no room a moment ago", certain: true})
+			core.addFailure(destination{node: id}, failure{word: peer.WordFull, detail: "it had no room a moment ago", certain: true})
 		}
 	}
 	if !core.impossible() {
 		return nil
 	}
-	return s.c.putError(s.op.epochs, &core, Full, None, "too few replicas have room on their disks")
+	return s.c.putError(s.op.epochs, &core, peer.CauseFull, peer.None, "too few replicas have room on their disks")
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -16,7 +17,7 @@ func TestNothingIsMintedWhereOthersAreFull(t *testing.T) {
 		w := newWorld(t, 3)
 		defer w.close()
 		own, _ := w.primaries("k")
-		put := func() *QuorumError {
+		put := func() *peer.QuorumError {
 			t.Helper()
 			_, err := w.put(own[0], PutRequest{Key: "k", Write: value("x")})
 			synctest.Wait()
@@ -26,13 +27,13 @@ func TestNothingIsMintedWhereOthersAreFull(t *testing.T) {
 			return quorumError(t, err)
 		}
 		for _, n := range own[1:] {
-			n.full = ErrFull
+			n.full = replica.ErrFull
 		}
-		if q := put(); q == nil || q.Kind != Full || q.Outcome != Indeterminate {
+		if q := put(); q == nil || q.Cause != peer.CauseFull || q.Outcome != peer.Indeterminate {
 			t.Fatalf("the first is minted: %+v", q)
 		}
 		for range 10 {
-			if q := put(); q == nil || q.Kind != Full || q.Outcome != None {
+			if q := put(); q == nil || q.Cause != peer.CauseFull || q.Outcome != peer.None {
 				t.Fatalf("it is known that there is no room: %+v", q)
 			}
 		}
@@ -45,7 +46,7 @@ func TestNothingIsMintedWhereOthersAreFull(t *testing.T) {
 		time.Sleep(peer.FullPause)
 		tries := 0
 		for range 10 {
-			if q := put(); q != nil && q.Outcome == Indeterminate {
+			if q := put(); q != nil && q.Outcome == peer.Indeterminate {
 				tries++
 			}
 		}
@@ -80,7 +81,7 @@ func TestDeletesAreTriedWhereDisksAreFull(t *testing.T) {
 			t.Fatalf("a delete is always tried: %v", err)
 		}
 		_, err := w.put(own[0], PutRequest{Key: "k", Write: value("x")})
-		if q := quorumError(t, err); q.Kind != Full || q.Outcome != None {
+		if q := quorumError(t, err); q.Cause != peer.CauseFull || q.Outcome != peer.None {
 			t.Fatalf("%+v", q)
 		}
 	})

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/ring"
@@ -20,7 +21,7 @@ func (c *Coordinator) callMerge(ctx context.Context, to ring.NodeID, k replica.K
 		if err == nil {
 			return decodeFsynced(b)
 		}
-		if classify(err).word != wordStale || try == staleTries {
+		if classify(err).word != peer.WordStale || try == staleTries {
 			return false, err
 		}
 		own, readErr := c.ownCopy(k, hinted)

@@ -7,26 +7,27 @@ import (
 	"sync/atomic"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// atLeast is how many of n replicas a read hears that asks for r.
+// atLeast returns how many of n replicas a read should hear, if the client asks for r and its session asks for h.
 func atLeast(h session.Hears, r, n int) int {
 	switch h {
 	case session.One:
 		return max(r, 1)
 	case session.Majority:
-		return max(r, n/2+1)
+		return max(r, quorum.Count(quorum.Majority, n))
 	case session.All:
 		return n
 	}
 	return r
 }
 
-// unseen returns the writes that the client has seen and that nothing heard so far knows.
+// unseen returns the session's writes that no answer so far includes.
 func (s *getShell) unseen() (out []session.Name) {
 	if len(s.seen) == 0 {
 		return nil
@@ -40,9 +41,9 @@ func (s *getShell) unseen() (out []session.Name) {
 	return out
 }
 
-// heed has the answer know what the client has seen: it asks the replicas that are left, and then the fallbacks, until one does.
-// lacking: none does, and one that did not answer may.
-func (s *getShell) heed(ctx context.Context, req *GetRequest) (lacking bool, err error) {
+// ensureSession asks the remaining replicas, and then the fallbacks, until the result includes the session's writes. lacking is
+// true if the result may still miss such a write, which a node that did not answer may hold.
+func (s *getShell) ensureSession(ctx context.Context, req *GetRequest) (lacking bool, err error) {
 	if len(s.unseen()) > 0 {
 		s.trace.Add("session", s.c.deps.Self, "the client has seen more")
 		err = s.widen(ctx)
@@ -52,34 +53,36 @@ func (s *getShell) heed(ctx context.Context, req *GetRequest) (lacking bool, err
 		}
 	}
 	primaries, _, _ := s.core.count()
-	// What has no name in the session is with one of so many primaries. A hint does not count: it has only what came while its
-	// target was down.
+	// For writes that the session does not name, req.Hears says how many primaries must answer so that one of them holds each write. A
+	// hint does not count: it holds only the writes that came while its target was down.
 	lacking = primaries < atLeast(req.Hears, 0, s.ring.NOf(s.key.Partition))
 	for _, n := range s.unseen() {
-		// Of n.Late+1 primaries one has held the write. If none of so many knows it, its history was reaped.
+		// Among any n.Late+1 primaries, one has held the write. If that many answered and none knows it, its history was reaped.
 		if primaries <= n.Late {
 			lacking = true
 		}
 	}
-	// A replica that goes by a newer layout may know: an error has the read tried again by that.
-	refused := slices.ContainsFunc(s.failures(), func(f failure) bool { return f.word == wordEpoch })
+	// A replica with a newer layout may have the write. An error makes get read again with that layout.
+	refused := slices.ContainsFunc(s.failures(), func(f failure) bool { return f.word == peer.WordEpoch })
+	mayAnswerDegraded := func() bool { return req.Sloppy && s.mayDegrade && s.found() }
 	switch {
 	case !lacking:
 		return false, nil
-	case req.Anyway && !refused:
+	case req.AllowSessionGaps && !refused:
 		return true, nil
-	case err == nil && (!req.Sloppy || !s.mayDegrade || !s.found() || refused):
-		err = s.fail(Unavailable, "no replica that answers knows a write that this session has seen")
+	case err == nil && (!mayAnswerDegraded() || refused):
+		err = s.fail(peer.CauseUnavailable, "no replica that answers knows a write that this session has seen")
 	}
 	return true, err
 }
 
-// doWithFewer has the read hear as many replicas as can still answer, if it wanted to hear more than its client has asked for.
-func (s *getShell) doWithFewer() (less bool) {
+// lowerOptionalQuorum lowers the read's quorum until the remaining replicas can meet it, but not below what the client asked for.
+// It reports whether it lowered the quorum.
+func (s *getShell) lowerOptionalQuorum() (lowered bool) {
 	for s.core.r > s.least && s.core.impossible() {
-		s.core.r, less = s.core.r-1, true
+		s.core.r, lowered = s.core.r-1, true
 	}
-	return less
+	return lowered
 }
 
 // noHints reports whether all primaries were heard, and every other node that may have a hint for the key has said that it has none.
@@ -115,8 +118,8 @@ func (c *Coordinator) noLaterEpoch(ctx context.Context, e *ring.Epochs) bool {
 	return !doubt.Load()
 }
 
-// deliveredSince returns what a session has seen, for another read when no node has a hint any more: of what only hints held, one of the n
-// primaries has got it by then, or it was reaped.
+// deliveredSince adapts the session's writes for another read, after all nodes have said that they hold no hint. By then, a write
+// that only hints held has reached one of the n primaries, or was reaped.
 func deliveredSince(seen []session.Name, n int) []session.Name {
 	seen = slices.Clone(seen)
 	for i := range seen {
@@ -138,7 +141,7 @@ func (s *getShell) addFarPrimaries() {
 	s.region, s.n = "", s.ring.NOf(s.key.Partition)
 }
 
-// widen asks all primaries of the read's region, and then the fallbacks, until the answer knows what the client has seen.
+// widen asks all primaries of the read's region, and then the fallbacks, until the result includes the session's writes.
 func (s *getShell) widen(ctx context.Context) error {
 	asked := s.core.r
 	s.core.r, s.widened = s.n, true
@@ -157,7 +160,8 @@ func (s *getShell) widen(ctx context.Context) error {
 	return err
 }
 
-// mayLack counts the primaries that are not known to hold a sibling, of the sibling and in the live ring where they are most.
+// mayLack counts the primaries that are not known to hold a sibling of o. It returns the largest count over all siblings and live
+// rings.
 func (s *getShell) mayLack(o vclock.Object) (late int) {
 	if len(o.Siblings) > 0 && s.c.fence.MovedOn(s.epochs) { // new primaries may have been filled before a sibling came
 		return session.OnlyHints
@@ -168,8 +172,8 @@ func (s *getShell) mayLack(o vclock.Object) (late int) {
 			n := ring.NOf(p)
 			for i := range s.core.replicas {
 				r := &s.core.replicas[i]
-				whole := !r.fallback && r.state == acked && !r.answer.incomplete
-				if whole && ring.IsPrimary(p, r.node) && s.core.contextOf(r).Covers(x.Dot) {
+				completePrimary := !r.fallback && r.state == acked && !r.answer.incomplete
+				if completePrimary && ring.IsPrimary(p, r.node) && s.core.contextOf(r).Covers(x.Dot) {
 					if n--; r.answer.everywhere {
 						n = 0
 						break
@@ -182,12 +186,12 @@ func (s *getShell) mayLack(o vclock.Object) (late int) {
 	return late
 }
 
-// everywhere reports whether all primaries hold what this node has read of its own copy, or have replaced it.
+// everywhere reports whether all primaries hold the copy that this node has read from its store, or have replaced it.
 func (c *Coordinator) everywhere(k replica.Key, got replica.Copy) bool {
 	return c.deps.Everywhere != nil && c.deps.Everywhere(k, got.Digest)
 }
 
-// lateOf is late of n primaries as a session has it.
+// lateOf converts a count of late primaries to the form that a session stores: session.OnlyHints if all n are late.
 func lateOf(late, n int) int {
 	if late == n {
 		return session.OnlyHints

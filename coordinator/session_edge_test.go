@@ -20,7 +20,7 @@ func TestASessionOfThreeNodesAsksOn(t *testing.T) {
 			own, _ := w.primaries("k")
 			w.setFault(func(_, to int, endpoint string) *fault {
 				if endpoint == EndpointMerge && to == own[2].index {
-					return &fault{lost: true}
+					return &fault{Lost: true}
 				}
 				return nil
 			})
@@ -110,7 +110,7 @@ func TestASessionsReadBringsNothingBack(t *testing.T) {
 		}
 		w.setFault(func(from, _ int, endpoint string) *fault {
 			if from == own[0].index && endpoint == EndpointRead {
-				return &fault{delay: 300 * time.Millisecond}
+				return &fault{Delay: 300 * time.Millisecond}
 			}
 			return nil
 		})
@@ -174,7 +174,7 @@ func TestASessionCountsThePrimariesToCome(t *testing.T) {
 		defer c.close()
 		c.setFault(func(_, to int, endpoint string) *fault {
 			if endpoint == EndpointMerge && to == c.gained.index {
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			}
 			return nil
 		})
@@ -207,7 +207,7 @@ func TestASessionFindsTheHintsOfANewPrimary(t *testing.T) {
 		}
 		w.setFault(func(from, _ int, _ string) *fault {
 			if from == left[0].index {
-				return &fault{lost: true} // no other node has the write
+				return &fault{Lost: true} // no other node has the write
 			}
 			return nil
 		})
@@ -307,7 +307,7 @@ func TestASessionDoesWithoutAReplicaThatHangs(t *testing.T) {
 			}
 			w.setFault(func(from, to int, endpoint string) *fault {
 				if to == own[2].index && endpoint == EndpointRead || from == own[2].index && endpoint == EndpointMerge {
-					return &fault{lost: true}
+					return &fault{Lost: true}
 				}
 				return nil
 			})
@@ -333,9 +333,9 @@ func (w *world) readsHang(hangs *testNode, delay time.Duration) {
 		case endpoint != EndpointRead:
 			return nil
 		case to == hangs.index:
-			return &fault{lost: true}
+			return &fault{Lost: true}
 		}
-		return &fault{delay: delay}
+		return &fault{Delay: delay}
 	})
 }
 

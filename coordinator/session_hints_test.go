@@ -20,7 +20,7 @@ func TestASessionRemembersWhatAHintOfANodeThatIsDownHolds(t *testing.T) {
 		}
 		w.setFault(func(from, _ int, _ string) *fault {
 			if from == other.index {
-				return &fault{lost: true} // no other node has the write
+				return &fault{Lost: true} // no other node has the write
 			}
 			return nil
 		})

@@ -17,7 +17,9 @@ import (
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/feed"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/lastbackup"
 	"github.com/dunlindb/dunlin/internal/watch"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -60,7 +62,9 @@ func newProgram(t *testing.T, properties string) *program {
 		}
 		h, err := api.New(api.Deps{
 			KV: kv.New(p.Node(i), kv.Options{}), Buckets: b, Access: users, Cluster: a, Peers: a, Self: p.ID(i), Registry: prometheus.NewRegistry(),
-			Watch:   new(watch.Service), // never called
+			Watch:   new(watch.Service),       // never called
+			Feed:    new(feed.Service),        // never called
+			Backups: new(lastbackup.Registry), // never called
 			Explain: struct{ api.Explainer }{}, Healing: struct{ admin.Healing }{}, Membership: struct{ admin.Membership }{}, Log: slog.New(slog.DiscardHandler),
 		}, api.Options{})
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -95,9 +96,9 @@ func (c *reader) run(t *testing.T, seed uint64) {
 		case endpoint != EndpointMerge && endpoint != EndpointHint:
 			return nil
 		case x < 6:
-			return &fault{delay: time.Duration(dice.IntN(5000)) * time.Millisecond}
+			return &fault{Delay: time.Duration(dice.IntN(5000)) * time.Millisecond}
 		case x < 8:
-			return &fault{lost: true}
+			return &fault{Lost: true}
 		}
 		return nil
 	})
@@ -127,7 +128,7 @@ func (c *reader) run(t *testing.T, seed uint64) {
 
 func TestSessionsReadWhatTheyHaveSeen(t *testing.T) {
 	with, without, seeds := reader{}, reader{off: true}, 60
-	if testing.Short() { // for the race detector
+	if tier.Race {
 		seeds = 12
 	}
 	for seed := range uint64(seeds) {
@@ -155,7 +156,7 @@ func oneHolds(t *testing.T) (w *world, own []*testNode, c *reader) {
 	w = newWorld(t, 5)
 	w.setFault(func(_, _ int, endpoint string) *fault {
 		if endpoint == EndpointMerge {
-			return &fault{lost: true}
+			return &fault{Lost: true}
 		}
 		return nil
 	})

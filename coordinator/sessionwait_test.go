@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/ring"
@@ -71,7 +72,7 @@ func TestASessionDoesWithoutAReplicaThatHangsAfterItsDigest(t *testing.T) {
 				reads++
 			}
 			if endpoint == EndpointMerge || endpoint == EndpointRead && reads > 1 {
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			}
 			return nil
 		})
@@ -133,9 +134,9 @@ func TestASessionNamesWhatItReadWhileAChangeBegan(t *testing.T) {
 		c.setFault(func(from, to int, endpoint string) *fault {
 			switch {
 			case endpoint == EndpointRead && from == asked.index:
-				return &fault{delay: time.Second}
+				return &fault{Delay: time.Second}
 			case endpoint == EndpointMerge && to == c.gained.index:
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			}
 			return nil
 		})
@@ -222,7 +223,7 @@ func TestASessionFindsAHintThatIsMovedAsTheReadsEpochEnds(t *testing.T) {
 				w.know(both, holder)
 				w.setFault(func(_, to int, endpoint string) *fault {
 					if to == owner.index && endpoint == EndpointRead {
-						return &fault{delay: 100 * time.Millisecond}
+						return &fault{Delay: 100 * time.Millisecond}
 					}
 					return nil
 				})
@@ -257,7 +258,7 @@ func TestAListingHearsAtLeastWhatItsSessionNeeds(t *testing.T) {
 		defer w.close()
 		own, _ := w.primaries("k")
 		w.setDown(own[2], true)
-		req := ListRequest{Bucket: "b", Limit: 10, R: Quorum}
+		req := ListRequest{Bucket: "b", Limit: 10, R: quorum.Majority}
 		if _, err := own[0].c.List(t.Context(), req); err != nil {
 			t.Fatal(err)
 		}
@@ -284,7 +285,7 @@ func TestASessionsListingJudgesAKeyByAsManyAsItNeeds(t *testing.T) {
 				node := func(i int) *testNode { return w.nodes[walk[i][0]-1] }
 				w.setFault(func(_, to int, endpoint string) *fault {
 					if endpoint == EndpointMerge && (to == node(1).index || to == node(2).index) {
-						return &fault{lost: true}
+						return &fault{Lost: true}
 					}
 					return nil
 				})
@@ -296,11 +297,11 @@ func TestASessionsListingJudgesAKeyByAsManyAsItNeeds(t *testing.T) {
 				w.setFault(func(_, to int, endpoint string) *fault {
 					switch {
 					case endpoint == EndpointList && to == node(2).index:
-						return &fault{delay: 10 * time.Millisecond}
+						return &fault{Delay: 10 * time.Millisecond}
 					case endpoint == EndpointList && to == node(3).index:
-						return &fault{delay: 20 * time.Millisecond}
+						return &fault{Delay: 20 * time.Millisecond}
 					case endpoint == EndpointList && to == node(4).index, endpoint == EndpointRead && to == node(0).index:
-						return &fault{delay: 500 * time.Millisecond}
+						return &fault{Delay: 500 * time.Millisecond}
 					}
 					return nil
 				})
@@ -312,7 +313,7 @@ func TestASessionsListingJudgesAKeyByAsManyAsItNeeds(t *testing.T) {
 					time.AfterFunc(5*time.Millisecond, func() { w.know(synced) })
 				}
 				// As api.collect asks for r=quorum, n=5 and a name with Late 2.
-				page, err := node(1).c.List(t.Context(), ListRequest{Bucket: "b", Limit: 10, R: Quorum, AtLeast: res.Late + 1})
+				page, err := node(1).c.List(t.Context(), ListRequest{Bucket: "b", Limit: 10, R: quorum.Majority, AtLeast: res.Late + 1})
 				if err == nil && !slices.Contains(page.Keys, "k") {
 					t.Errorf("the listing lacks the session's key: %v", page.Keys)
 				}

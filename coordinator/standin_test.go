@@ -17,7 +17,7 @@ func TestAStandInMayAcknowledgeBeforeAnyPrimary(t *testing.T) {
 			own[0].commit = 50 * time.Millisecond
 			w.setFault(func(_, _ int, endpoint string) *fault {
 				if endpoint == EndpointMerge {
-					return &fault{delay: 50 * time.Millisecond}
+					return &fault{Delay: 50 * time.Millisecond}
 				}
 				return nil
 			})

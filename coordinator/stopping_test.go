@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/peernet"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -12,7 +13,7 @@ import (
 func (w *world) stopping(id ring.NodeID) {
 	w.setFault(func(_, to int, _ string) *fault {
 		if w.nodes[to].id == id {
-			return &fault{refused: true}
+			return &fault{Err: peernet.ErrStopping}
 		}
 		return nil
 	})
@@ -28,7 +29,7 @@ func TestForwardOutlastsTheRefusalsOfAStoppingPrimary(t *testing.T) {
 		w.nodes[first[0]-1].commit = 10 * time.Millisecond
 		w.setFault(func(from, _ int, endpoint string) *fault {
 			if w.nodes[from].id == first && endpoint == EndpointMerge {
-				return &fault{delay: time.Second} // the disks of the others are slow
+				return &fault{Delay: time.Second} // the disks of the others are slow
 			}
 			return nil
 		})

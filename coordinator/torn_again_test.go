@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/vclock"
@@ -36,7 +37,7 @@ func TestAReadThatIsTornAgainShowsNoDeletedValue(t *testing.T) {
 				}
 				w.setFault(func(from, to int, endpoint string) *fault {
 					if from == a.index || to == a.index {
-						return &fault{notSent: true}
+						return &fault{Down: true}
 					}
 					return nil
 				})
@@ -56,7 +57,7 @@ func TestAReadThatIsTornAgainShowsNoDeletedValue(t *testing.T) {
 					n.mu.Unlock()
 				}
 				a.mu.Lock()
-				a.full = ErrFull // so that no read repairs it
+				a.full = replica.ErrFull // so that no read repairs it
 				a.mu.Unlock()
 				reads, until := 0, time.Time{}
 				w.setFault(func(_, _ int, endpoint string) *fault {
@@ -66,7 +67,7 @@ func TestAReadThatIsTornAgainShowsNoDeletedValue(t *testing.T) {
 					if reads++; reads == slow {
 						until = time.Now().Add(time.Second)
 					}
-					return &fault{delay: max(0, time.Until(until))}
+					return &fault{Delay: max(0, time.Until(until))}
 				})
 				time.AfterFunc(500*time.Millisecond, func() {
 					for _, n := range own {
@@ -106,11 +107,11 @@ func TestARoundForAnotherKeyFailsNoRead(t *testing.T) {
 				w.setFault(func(_, to int, endpoint string) *fault {
 					switch {
 					case endpoint == EndpointMerge && to == b.index:
-						return &fault{delay: 20 * time.Millisecond}
+						return &fault{Delay: 20 * time.Millisecond}
 					case to == c.index:
-						return &fault{delay: 2 * time.Millisecond}
+						return &fault{Delay: 2 * time.Millisecond}
 					}
-					return &fault{delay: 500 * time.Microsecond}
+					return &fault{Delay: 500 * time.Microsecond}
 				})
 				old, err := w.get(a, "k", 3) // also tells A that B is nearer
 				if err != nil {
@@ -128,13 +129,13 @@ func TestARoundForAnotherKeyFailsNoRead(t *testing.T) {
 				time.AfterFunc(10*time.Millisecond, func() { a.enter("k", 1); c.enter("k", 1) })
 				defer time.Sleep(time.Minute)
 				if how == "listing" {
-					page, err := a.c.List(t.Context(), ListRequest{Bucket: "b", Limit: 10, R: Quorum})
+					page, err := a.c.List(t.Context(), ListRequest{Bucket: "b", Limit: 10, R: quorum.Majority})
 					if err != nil || !slices.Contains(page.Keys, "k") {
 						t.Errorf("%v, %v", page.Keys, err)
 					}
 					return
 				}
-				req := GetRequest{Bucket: "b", Key: "k", R: Quorum, Sloppy: how != "strict"}
+				req := GetRequest{Bucket: "b", Key: "k", R: quorum.Majority, Sloppy: how != "strict"}
 				if how == "r=3" {
 					req.R = 3
 				}
@@ -156,7 +157,7 @@ func TestADriverThatIsKilledFailsNoListing(t *testing.T) {
 		a, b, c := own[0], own[1], own[2]
 		w.setFault(func(_, to int, endpoint string) *fault {
 			if endpoint == EndpointMerge && to == b.index {
-				return &fault{lost: true}
+				return &fault{Lost: true}
 			}
 			return nil
 		})
@@ -168,7 +169,7 @@ func TestADriverThatIsKilledFailsNoListing(t *testing.T) {
 		b.enter("k", 1)
 		w.setDown(a, true)
 		for i := range 3 {
-			if page, err := c.c.List(t.Context(), ListRequest{Bucket: "b", Limit: 10, R: Quorum}); err != nil || len(page.Keys) != 1 {
+			if page, err := c.c.List(t.Context(), ListRequest{Bucket: "b", Limit: 10, R: quorum.Majority}); err != nil || len(page.Keys) != 1 {
 				t.Errorf("listing %d: %v, %v", i+1, page.Keys, err)
 			}
 			time.Sleep(5 * time.Second)
@@ -203,7 +204,7 @@ func TestAReadThatIsTornByPruningShowsNoReplacedValue(t *testing.T) {
 		for range 24 {
 			write("v", 3)
 		}
-		w.setFault(func(_, to int, _ string) *fault { return &fault{lost: to == a.index} })
+		w.setFault(func(_, to int, _ string) *fault { return &fault{Lost: to == a.index} })
 		write("x", 2)
 		a.enter("k", 1)
 		reads := 0
@@ -212,7 +213,7 @@ func TestAReadThatIsTornByPruningShowsNoReplacedValue(t *testing.T) {
 				return nil
 			}
 			if reads++; reads == 2 || reads == 3 { // the second try, and its hedge
-				return &fault{delay: 3 * time.Second}
+				return &fault{Delay: 3 * time.Second}
 			}
 			return nil
 		})
@@ -259,11 +260,11 @@ func TestWritesUnderWayFailNoTornRead(t *testing.T) {
 		w.setFault(func(_, to int, endpoint string) *fault {
 			switch {
 			case endpoint == EndpointMerge:
-				return &fault{delay: 100 * time.Millisecond}
+				return &fault{Delay: 100 * time.Millisecond}
 			case endpoint == EndpointRead && to == own[1+tries%2].index:
 				tries++
 			case endpoint == EndpointRead:
-				return &fault{delay: 20 * time.Millisecond}
+				return &fault{Delay: 20 * time.Millisecond}
 			}
 			return nil
 		})
@@ -288,9 +289,9 @@ func readWhileReaped(t *testing.T, w *world, own []*testNode, back *testNode, re
 		case endpoint != EndpointRead:
 			return nil
 		case time.Now().Before(second):
-			return &fault{delay: 100 * time.Millisecond}
+			return &fault{Delay: 100 * time.Millisecond}
 		}
-		return &fault{delay: max(0, time.Until(until))}
+		return &fault{Delay: max(0, time.Until(until))}
 	})
 	time.AfterFunc(50*time.Millisecond, func() { w.setDown(back, false) })
 	time.AfterFunc(500*time.Millisecond, func() {
@@ -332,13 +333,13 @@ func TestADegradedTryDoesNotExcuseATornReadOfASession(t *testing.T) {
 				defer w.close()
 				own, _ := w.primaries("k")
 				a, b, c := own[0], own[1], own[2]
-				w.setFault(func(_, to int, _ string) *fault { return &fault{notSent: to == c.index} })
+				w.setFault(func(_, to int, _ string) *fault { return &fault{Down: to == c.index} })
 				first, err := w.put(a, PutRequest{Key: "k", Write: value("v"), W: 2})
 				if err != nil {
 					t.Fatal(err)
 				}
 				synctest.Wait()
-				w.setFault(func(from, _ int, _ string) *fault { return &fault{notSent: from == b.index} })
+				w.setFault(func(from, _ int, _ string) *fault { return &fault{Down: from == b.index} })
 				del, err := w.put(b, PutRequest{Key: "k", Write: vclock.Write{Deleted: true, Context: first.Object.Answer(0, false).Context}, HasContext: true, W: 1})
 				if err != nil {
 					t.Fatal(err)
@@ -377,7 +378,7 @@ func TestADegradedTryDoesNotExcuseATornQuorumRead(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.setFault(func(_, to int, _ string) *fault { return &fault{notSent: to == a.index} })
+		w.setFault(func(_, to int, _ string) *fault { return &fault{Down: to == a.index} })
 		if _, err := w.put(b, PutRequest{Key: "k", Write: vclock.Write{Deleted: true, Context: first.Object.Answer(0, false).Context}, HasContext: true, W: 2}); err != nil {
 			t.Fatal(err)
 		}

@@ -30,7 +30,7 @@ func TestRandomReadsWhileReapedShowNoDeletedValue(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			w.setFault(func(_, to int, _ string) *fault { return &fault{notSent: to == a.index || how == 1 && to == b.index} })
+			w.setFault(func(_, to int, _ string) *fault { return &fault{Down: to == a.index || how == 1 && to == b.index} })
 			acks := 2
 			if how == 1 {
 				acks = 1
@@ -75,7 +75,7 @@ func TestRandomReadsWhileReapedShowNoDeletedValue(t *testing.T) {
 			if reader == c {
 				reader = a
 			}
-			w.setFault(func(_, _ int, _ string) *fault { return &fault{delay: ms([]int{10, 150, 900}[rnd.IntN(3)])} })
+			w.setFault(func(_, _ int, _ string) *fault { return &fault{Delay: ms([]int{10, 150, 900}[rnd.IntN(3)])} })
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
 			defer time.Sleep(time.Minute)
@@ -126,7 +126,7 @@ func TestATryThatCountsAHintExcusesNoTornRead(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.setFault(func(_, to int, _ string) *fault { return &fault{notSent: to == a.index} })
+		w.setFault(func(_, to int, _ string) *fault { return &fault{Down: to == a.index} })
 		if _, err := w.put(b, PutRequest{Key: "k", Write: vclock.Write{Deleted: true, Context: first.Object.Answer(0, false).Context}, HasContext: true, W: 2}); err != nil {
 			t.Fatal(err)
 		}

@@ -77,14 +77,14 @@ func (w *world) reapDuring(endpoint string) (deleted PutResult) {
 	if _, err := w.put(own[1], PutRequest{Key: "k", Write: value("v"), W: 3}); err != nil {
 		w.t.Fatal(err)
 	}
-	faults(fault{lost: true}, EndpointMerge, func(to int) bool { return to == own[0].index })
+	faults(fault{Lost: true}, EndpointMerge, func(to int) bool { return to == own[0].index })
 	deleted, err := w.put(own[1], PutRequest{Key: "k", Write: vclock.Write{Deleted: true}, W: 2})
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	time.Sleep(time.Minute)
-	faults(fault{delay: 600 * time.Millisecond}, endpoint, func(to int) bool { return to != own[0].index })
-	w.serving.Go(func() {
+	faults(fault{Delay: 600 * time.Millisecond}, endpoint, func(to int) bool { return to != own[0].index })
+	w.net.Go(func() {
 		time.Sleep(300 * time.Millisecond)
 		tombstone, _ := own[1].Get(own[1].key("k"))
 		if _, err := own[0].Merge(w.t.Context(), own[0].key("k"), tombstone.Object, replica.MergeOptions{}); err != nil {

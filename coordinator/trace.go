@@ -10,18 +10,10 @@ import (
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// Trace records what one request did. The kinds of this package's steps are forward, look, mint, send, hint, ask, fetch, hedge,
-// answer, repair and result.
-type Trace = peer.Trace
-
-// TraceEvent is one step of a request.
-type TraceEvent = peer.TraceEvent
-
-// NewTrace begins a trace now.
-func NewTrace() *Trace { return peer.NewTrace() }
+// The kinds of this package's steps in a peer.Trace are forward, look, mint, send, hint, ask, fetch, hedge, answer, repair and result.
 
 // traceCall records a call to another node, with the node's region if there are several.
-func traceCall(t *Trace, kind string, e *ring.Epochs, to ring.NodeID) {
+func traceCall(t *peer.Trace, kind string, e *ring.Epochs, to ring.NodeID) {
 	if t == nil {
 		return
 	}

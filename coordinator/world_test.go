@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/peernet"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -24,28 +25,16 @@ type world struct {
 	ring  *ring.Ring // of the first epoch
 	first *ring.Epochs
 	nodes []*testNode
+	net   *peernet.Network
 	mu    sync.Mutex
 	down  map[ring.NodeID]bool // judged down by everybody
 	older bool                 // some nodes do not know readWhere
 	// fault decides what happens to a call: nil lets it through.
-	fault   func(from, to int, endpoint string) *fault
-	calls   []string // "0>1 kv.merge", in order
-	serving sync.WaitGroup
-
-	calling sync.WaitGroup  // calls that nobody waits for
-	open    context.Context // of these
-	hangUp  context.CancelFunc
+	fault func(from, to int, endpoint string) *fault
+	calls []string // "0>1 kv.merge", in order
 }
 
-// fault is what happens to one call.
-type fault struct {
-	delay     time.Duration
-	notSent   bool // refused before a byte left
-	refused   bool // the other node has too much to do, or is stopping
-	unknown   bool // the other node's program lacks the endpoint
-	lostReply bool // arrives and is done, but the answer is lost
-	lost      bool // never arrives; the caller is not told
-}
+type fault = peernet.Fault
 
 type testNode struct {
 	w      *world
@@ -79,7 +68,8 @@ type testNode struct {
 	full        error // error of every write
 	hintsLost   error // of every read of hints
 	commit      time.Duration
-	listed      int // entries that listings have fetched
+	listed      int  // entries that listings have fetched
+	nameless    bool // its index of names is not built yet
 }
 
 func newWorld(t testing.TB, n int) *world { return newWorldOf(t, 16, make([]string, n)) }
@@ -87,7 +77,7 @@ func newWorld(t testing.TB, n int) *world { return newWorldOf(t, 16, make([]stri
 // newWorldOf makes a world with one node for each entry of regions.
 func newWorldOf(t testing.TB, partitions int, regions []string) *world {
 	w := &world{t: t, down: map[ring.NodeID]bool{}}
-	w.open, w.hangUp = context.WithCancel(context.Background())
+	w.net = peernet.New(peernet.Options{Handler: w.handler, FastHandler: w.fastHandler, Fault: w.faultOf})
 	l := ring.Layout{Epoch: 1, Cluster: "test", ClusterID: [16]byte{7}, Partitions: partitions, N: 3}
 	for i, region := range regions {
 		id := ring.NodeID{byte(i + 1)}
@@ -105,7 +95,7 @@ func newWorldOf(t testing.TB, partitions int, regions []string) *world {
 		t.Fatal(err)
 	}
 	for _, n := range w.nodes {
-		peers := peer.NewDetector(peer.Options{Self: n.id, Caller: n, Alive: n.Alive, Epochs: n.Epochs, Ping: EndpointPing})
+		peers := peer.NewDetector(peer.Options{Self: n.id, Caller: w.net.Caller(n.id), Alive: n.Alive, Epochs: n.Epochs, Ping: EndpointPing})
 		c, err := New(Deps{Self: n.id, Local: n, Hints: testHints{n}, Peers: peers, View: n, Everywhere: n.everywhere, AskWhere: func() bool { return !w.older }, Now: n.now}, Options{CheckEvery: -1})
 		if err != nil {
 			t.Fatal(err)
@@ -124,9 +114,7 @@ func (w *world) close() {
 		}
 		n.c.peers.Close()
 	}
-	w.hangUp()
-	w.calling.Wait()
-	w.serving.Wait() // also what its caller gave up
+	w.net.Close()
 	for _, n := range w.nodes {
 		if b, e := n.begun.Load(), n.ended.Load(); b != e {
 			w.t.Errorf("node %d: %d operations begun, %d ended: an epoch would never settle", n.index, b, e)
@@ -224,7 +212,7 @@ func (n *testNode) Get(k replica.Key) (replica.Copy, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.corrupt[k] {
-		return replica.Copy{}, ErrCorrupt
+		return replica.Copy{}, replica.ErrCorrupt
 	}
 	return n.copyOf(k), nil
 }
@@ -250,12 +238,12 @@ func (n *testNode) Recent(k replica.Key, _ vclock.Digest, _ bool) (replica.Copy,
 }
 
 func (n *testNode) MintAsync(ctx context.Context, k replica.Key, w vclock.Write, applied func(Applied), done func(Applied, error)) (abandon func() bool) {
-	n.w.calling.Go(func() { done(n.Mint(ctx, k, w, applied)) })
+	n.w.net.Go(func() { done(n.Mint(ctx, k, w, applied)) })
 	return func() bool { return false }
 }
 
 func (n *testNode) MergeAsync(k replica.Key, o vclock.Object, how replica.MergeOptions, _ time.Duration, done func(bool, error)) {
-	n.w.serving.Go(func() { done(n.Merge(context.Background(), k, o, how)) })
+	n.w.net.Go(func() { done(n.Merge(context.Background(), k, o, how)) })
 }
 
 func (n *testNode) now() time.Time { return time.Now().Add(n.ahead) }
@@ -282,7 +270,7 @@ func (n *testNode) Mint(ctx context.Context, k replica.Key, w vclock.Write, appl
 		if n.full != nil {
 			return Applied{}, n.full
 		}
-		return Applied{}, ErrCorrupt
+		return Applied{}, replica.ErrCorrupt
 	}
 	m, err := n.minter().Mint(n.records[k], w)
 	if err != nil {
@@ -333,8 +321,12 @@ func (n *testNode) absorb(r vclock.Record, o vclock.Object) vclock.Record {
 func (n *testNode) List(_ context.Context, q ListQuery) (out []ListEntry, more bool, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if q.Reverse && n.nameless {
+		return nil, false, replica.ErrNoNames
+	}
 	for k, r := range n.records {
-		if k.Bucket != q.Bucket || !strings.HasPrefix(k.Key, q.Prefix) || k.Key <= q.After || !slices.ContainsFunc(q.Partitions, func(p int) bool { return p%n.w.ring.Q() == k.Partition }) {
+		inRange := strings.HasPrefix(k.Key, q.Prefix) && k.Key > q.After && (q.Before == "" || k.Key < q.Before)
+		if k.Bucket != q.Bucket || !inRange || !slices.ContainsFunc(q.Partitions, func(p int) bool { return p%n.w.ring.Q() == k.Partition }) {
 			continue
 		}
 		e := ListEntry{Key: k.Key, Digest: r.Digest(k.Bucket, k.Key), Damaged: n.corrupt[k] || n.incomplete[k], All: lifeOf(r.Answer(0, false))}
@@ -342,11 +334,20 @@ func (n *testNode) List(_ context.Context, q ListQuery) (out []ListEntry, more b
 		out = append(out, e)
 	}
 	slices.SortFunc(out, func(a, b ListEntry) int { return strings.Compare(a.Key, b.Key) })
+	if q.Reverse {
+		slices.Reverse(out)
+	}
 	if len(out) > q.Limit {
 		out, more = out[:q.Limit], true
 	}
 	n.listed += len(out)
 	return out, more, nil
+}
+
+func (n *testNode) Whole() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.damaged) == 0 && !n.behind
 }
 
 func (n *testNode) Gaps(p int, _ string) (incomplete, behind bool) {
@@ -355,86 +356,26 @@ func (n *testNode) Gaps(p int, _ string) (incomplete, behind bool) {
 	return n.damaged[p%n.w.ring.Q()], n.behind
 }
 
-// callError is a Caller's error as the transport makes them.
-type callError struct {
-	error
-	notSent bool
-	refused bool
-	code    uint16
+func (w *world) node(id ring.NodeID) *testNode { return w.nodes[id[0]-1] }
+
+func (w *world) handler(c peernet.Call) peer.Handler { return w.node(c.To).c.Handlers()[c.Endpoint] }
+
+func (w *world) fastHandler(c peernet.Call) peer.FastHandler {
+	return w.node(c.To).c.FastHandlers()[c.Endpoint]
 }
 
-func (e *callError) NotSent() bool    { return e.notSent }
-func (e *callError) Overloaded() bool { return e.refused }
-func (e *callError) Code() uint16     { return e.code }
-func (e *callError) Unwrap() error    { return e.error }
-
-func (n *testNode) CallAsync(to ring.NodeID, endpoint string, body []byte, limit time.Duration, done func([]byte, error)) (cancel func()) {
-	ctx, cancel := context.WithTimeout(n.w.open, limit)
-	n.w.calling.Go(func() {
-		defer cancel()
-		done(n.Call(ctx, to, endpoint, body))
-	})
-	return cancel
-}
-
-func (n *testNode) Call(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error) {
-	w := n.w
-	target := w.nodes[to[0]-1]
+func (w *world) faultOf(c peernet.Call) (f fault) {
+	from, to := w.node(c.From).index, w.node(c.To).index
 	w.mu.Lock()
-	w.calls = append(w.calls, fmt.Sprintf("%d>%d %s", n.index, target.index, endpoint))
-	var f fault
+	defer w.mu.Unlock()
+	w.calls = append(w.calls, fmt.Sprintf("%d>%d %s", from, to, c.Endpoint))
 	if w.fault != nil {
-		if g := w.fault(n.index, target.index, endpoint); g != nil {
-			f = *g
+		if chosen := w.fault(from, to, c.Endpoint); chosen != nil {
+			f = *chosen
 		}
 	}
-	w.mu.Unlock()
-	switch {
-	case f.notSent:
-		return nil, &callError{error: errors.New("connection refused"), notSent: true}
-	case f.refused:
-		return nil, &callError{error: errors.New("this node is stopping"), refused: true}
-	case f.unknown:
-		return nil, &callError{error: errors.New("no endpoint"), code: uint16(peer.CodeUnknownEndpoint)}
-	case f.lost:
-		<-ctx.Done()
-		return nil, &callError{error: ctx.Err()}
-	}
-	type reply struct {
-		b   []byte
-		err error
-	}
-	done := make(chan reply, 1)
-	handler := target.c.Handlers()[endpoint]
-	server, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	if deadline, ok := ctx.Deadline(); ok {
-		server, cancel = context.WithDeadline(context.WithoutCancel(ctx), deadline)
-	}
-	w.serving.Go(func() {
-		defer cancel()
-		time.Sleep(f.delay)
-		answered := make(chan reply, 1)
-		if early := target.c.FastHandlers()[endpoint]; early != nil && early(n.id, slices.Clone(body), time.Minute, func(b []byte, err error) {
-			answered <- reply{b, err}
-		}) {
-			done <- <-answered
-			return
-		}
-		b, err := handler(server, n.id, slices.Clone(body))
-		done <- reply{b, err}
-	})
-	select {
-	case r := <-done:
-		if f.lostReply {
-			return nil, &callError{error: errors.New("connection reset")}
-		}
-		if code := peer.CodeOf(r.err); code != 0 {
-			return nil, &callError{error: r.err, code: uint16(code)}
-		}
-		return r.b, r.err
-	case <-ctx.Done():
-		return nil, &callError{error: ctx.Err()}
-	}
+	f.CancelLost = true
+	return f
 }
 
 func (w *world) put(n *testNode, req PutRequest) (PutResult, error) {

@@ -78,7 +78,9 @@ type Deps struct {
 	// CatchUp takes this node's partition into a later reap round, in which a receiver of its hints is; nil: never. It is
 	// called while members change, when nobody else brings the nodes of a partition into one round.
 	CatchUp func(ctx context.Context, partition int, round uint64) error
-	Rand    *rand.Rand // spreads retries; used by the Worker alone; nil: seeded by chance
+	// Delivered is called after a pass that has delivered hints to a target. It must not block; nil: nobody wants to know.
+	Delivered func(target ring.NodeID)
+	Rand      *rand.Rand // spreads retries; used by the Worker alone; nil: seeded by chance
 }
 
 func (d *Deps) fill() error {
@@ -90,6 +92,9 @@ func (d *Deps) fill() error {
 	}
 	if d.Log == nil {
 		d.Log = slog.New(slog.DiscardHandler)
+	}
+	if d.Delivered == nil {
+		d.Delivered = func(ring.NodeID) {}
 	}
 	if d.Rand == nil {
 		d.Rand = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))

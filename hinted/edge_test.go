@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -94,7 +96,7 @@ func TestATargetIsToldOfDroppedHintsBeforeTheHolderLeaves(t *testing.T) {
 			t.Error("done before the target knows")
 		}
 		w.up(b, true)
-		w.until(time.Minute, "done", func() bool { return x.Pending() == 0 })
+		poll.Eventually(w.t, time.Minute, "done", func() bool { synctest.Wait(); return x.Pending() == 0 })
 		if len(w.seen(EndpointDropped)) == 0 {
 			t.Error("the target was not told")
 		}
@@ -121,7 +123,7 @@ func TestNewMarkDoesNotWaitForBackoff(t *testing.T) {
 			t.Fatalf("%+v", s)
 		}
 		w.store.drop(b, 2)
-		w.until(3*time.Second, "marked", func() bool { return len(w.store.Dropped(b)) == 0 })
+		poll.Eventually(w.t, 3*time.Second, "marked", func() bool { synctest.Wait(); return len(w.store.Dropped(b)) == 0 })
 	})
 }
 
@@ -158,7 +160,7 @@ func TestShortAnswersAreNotBelieved(t *testing.T) {
 			t.Fatalf("%d marks left", n)
 		}
 		w.with(func(w *world) { w.handlers[b] = honest })
-		w.until(3*time.Minute, "marked", func() bool { return len(w.store.Dropped(b)) == 0 })
+		poll.Eventually(w.t, 3*time.Minute, "marked", func() bool { synctest.Wait(); return len(w.store.Dropped(b)) == 0 })
 	})
 }
 
@@ -195,7 +197,7 @@ func TestStoreFailures(t *testing.T) {
 			}
 			w.drained(3*time.Minute, b)
 			w.holds(b, ks, 10)
-			w.until(3*time.Minute, "marked", func() bool { return len(w.store.Dropped(b)) == 0 })
+			poll.Eventually(w.t, 3*time.Minute, "marked", func() bool { synctest.Wait(); return len(w.store.Dropped(b)) == 0 })
 		})
 	}
 }
@@ -288,7 +290,7 @@ func TestRemovedTargetsAreForgotten(t *testing.T) {
 		w.store.mu.Lock()
 		delete(w.store.hints, gone)
 		w.store.mu.Unlock()
-		w.until(3*time.Second, "forgotten", func() bool { return len(x.Status().Targets) == 0 })
+		poll.Eventually(w.t, 3*time.Second, "forgotten", func() bool { synctest.Wait(); return len(x.Status().Targets) == 0 })
 	})
 }
 
@@ -307,10 +309,10 @@ func TestNewHintsEndALongRest(t *testing.T) {
 		if calls > 30 {
 			t.Fatalf("a stale hint was sent %d times in an hour", calls)
 		}
-		w.until(10*time.Minute, "sent once more", func() bool { return len(w.seen("")) > calls })
+		poll.Eventually(w.t, 10*time.Minute, "sent once more", func() bool { synctest.Wait(); return len(w.seen("")) > calls })
 		w.store.put(b, ks[1], object(2, 10))
 		calls = len(w.seen(""))
-		w.until(5*time.Second, "sent", func() bool { return len(w.seen("")) > calls })
+		poll.Eventually(w.t, 5*time.Second, "sent", func() bool { synctest.Wait(); return len(w.seen("")) > calls })
 	})
 }
 

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -313,7 +315,7 @@ func TestMarksOfATargetThatIsGoneAreForgotten(t *testing.T) {
 		defer x.Close()
 		w.drained(time.Minute, gone)
 		w.everyPrimaryHas(next, ks, 10)
-		w.until(time.Minute, "forgotten", func() bool { return len(w.store.DroppedTargets()) == 0 })
+		poll.Eventually(w.t, time.Minute, "forgotten", func() bool { synctest.Wait(); return len(w.store.DroppedTargets()) == 0 })
 		if n := len(w.seen(EndpointDropped)); n > 0 {
 			t.Errorf("%d calls", n)
 		}
@@ -411,4 +413,31 @@ func TestAHintForAGainerReachesThePrimariesThatAreRead(t *testing.T) {
 		w.drained(time.Minute, target)
 		w.everyPrimaryHas(base, ks, 10)
 	})
+}
+
+// Passes that a primary holds up make the target rest for minutes. The rest ends when its reason does.
+func TestAHintForAGainerGoesOutWhenNothingHoldsItUp(t *testing.T) {
+	base, next := layoutOf(t, 2, 0, 2, 3, 4, 5, 6, 7), layout(t, 3, 8)
+	for name, end := range map[string]func(w *world){
+		"the primary returns": func(w *world) { w.up(node(2), true) },
+		"the change ends":     func(w *world) { w.atEpochs(3, nil, next) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				w := newWorld(t, 8)
+				target := node(1)
+				w.hint(target, 50, 10)
+				w.atEpochs(3, nil, base, next)
+				w.up(node(2), false)
+				x := w.worker()
+				defer x.Close()
+				time.Sleep(6 * time.Minute)
+				if x.Pending() == 0 {
+					t.Fatal("no hint waits for the primary that is down")
+				}
+				end(w)
+				w.drained(5*time.Second, target)
+			})
+		})
+	}
 }

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -295,7 +297,7 @@ func TestPartitionDroppedAgainIsToldAgain(t *testing.T) {
 		}
 		x := w.worker()
 		defer x.Close()
-		w.until(10*time.Second, "cleared", func() bool { return len(w.store.Dropped(b)) == 0 })
+		poll.Eventually(w.t, 10*time.Second, "cleared", func() bool { synctest.Wait(); return len(w.store.Dropped(b)) == 0 })
 		if got := w.replicas[b].behind; got[3] != 2 || got[5] != 1 {
 			t.Fatalf("marked %v, want 3 twice and 5 once", got)
 		}
@@ -318,7 +320,7 @@ func TestManyMarksGoInSeveralMessages(t *testing.T) {
 		}
 		x := w.worker()
 		defer x.Close()
-		w.until(10*time.Second, "cleared", func() bool { return len(w.store.Dropped(b)) == 0 })
+		poll.Eventually(w.t, 10*time.Second, "cleared", func() bool { synctest.Wait(); return len(w.store.Dropped(b)) == 0 })
 		if len(w.replicas[b].behind) != 8192 || len(w.seen("")) != 2 {
 			t.Fatalf("%d marked in %d messages", len(w.replicas[b].behind), len(w.seen("")))
 		}

@@ -59,7 +59,8 @@ func (w *Worker) deliverMarks(ctx context.Context, t *target) (called bool) {
 		if len(w.deps.Store.Dropped(t.id)) >= before {
 			return false // set again meanwhile
 		}
-		w.deps.Log.Warn("told a peer that hints for it were dropped", "peer", t.id, "partitions", len(ds))
+		w.deps.Log.Warn("hints for a peer were dropped, so it catches up by anti-entropy; no action is needed",
+			"peer", t.id, "partitions", len(ds))
 	}
 	return called
 }
@@ -293,6 +294,7 @@ func (w *Worker) advance(t *target, next Cursor, more bool, step passCount) bool
 	} else {
 		t.idle = 0
 		w.deps.Log.Info("hints delivered", "peer", t.id, "hints", pass.deleted)
+		w.deps.Delivered(t.id)
 	}
 	return false
 }

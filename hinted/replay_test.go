@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/ring"
@@ -43,7 +44,7 @@ func TestDrainsAfterHeal(t *testing.T) {
 				t.Fatalf("sent after %v, before the target had settled", c.at)
 			}
 		}
-		w.until(2*time.Second, "idle", func() bool { return of(x.Status(), b).State == StateIdle })
+		poll.Eventually(w.t, 2*time.Second, "idle", func() bool { synctest.Wait(); return of(x.Status(), b).State == StateIdle })
 		if s := of(x.Status(), b); s.Replayed != 700 || s.Pending != 0 {
 			t.Fatalf("status when drained: %+v", s)
 		}
@@ -257,7 +258,7 @@ func TestStaleRoundIsReadAndSentAgain(t *testing.T) {
 		w.replicas[b].round = 5
 		x := w.worker()
 		defer x.Close()
-		w.until(5*time.Second, "refused as stale", func() bool { return of(x.Status(), b).Stale == 3 })
+		poll.Eventually(w.t, 5*time.Second, "refused as stale", func() bool { synctest.Wait(); return of(x.Status(), b).Stale == 3 })
 		time.Sleep(time.Minute)
 		if n := w.store.count(b); n != 3 || w.replicas[b].merges != 0 {
 			t.Fatalf("%d hints left, %d merged", n, w.replicas[b].merges)
@@ -318,7 +319,7 @@ func TestOneBadHintHoldsUpNobody(t *testing.T) {
 		}
 		x := w.worker()
 		defer x.Close()
-		w.until(10*time.Minute, "all others delivered", func() bool { return w.store.count(b) == 1 })
+		poll.Eventually(w.t, 10*time.Minute, "all others delivered", func() bool { synctest.Wait(); return w.store.count(b) == 1 })
 		w.with(func(w *world) { w.fault = nil })
 		w.drained(10*time.Minute, b)
 		w.holds(b, ks, 10)

@@ -135,7 +135,8 @@ func (w *Worker) serveDropped(ctx context.Context, from ring.NodeID, body []byte
 	if err := w.deps.Receiver.MarkBehind(ctx, m.partitions); err != nil {
 		return nil, peer.Refuse(CodeFailed, err.Error())
 	}
-	w.deps.Log.Warn("hints for this node were dropped; it is behind until an exchange", "peer", from, "partitions", len(m.partitions))
+	w.deps.Log.Warn("a peer dropped hints for this node, so this node lacks writes until anti-entropy has run; no action is needed",
+		"peer", from, "partitions", len(m.partitions))
 	return encodeMarked(len(m.partitions)), nil
 }
 

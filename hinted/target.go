@@ -195,7 +195,7 @@ func (w *Worker) lower(t *target, err error, slow bool) {
 	}
 	w.mu.Unlock()
 	if first {
-		w.deps.Log.Warn("hints not delivered", "peer", t.id, "err", err)
+		w.deps.Log.Warn("cannot deliver hints, so the peer lacks writes until a retry succeeds; check the peer", "peer", t.id, "err", err)
 	} else {
 		w.deps.Log.Debug("hints not delivered", "peer", t.id, "err", err)
 	}

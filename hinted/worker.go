@@ -25,8 +25,9 @@ type Worker struct {
 	mu       sync.Mutex // never held across a call into Store, View, Receiver or Peers
 	targets  map[ring.NodeID]*target
 	noLayout bool
-	epoch    uint64    // the newest, at the last look
-	paid     time.Time // the shared budget is spent until then
+	epochs   [2]uint64            // the oldest and the newest live one, at the last look
+	alive    map[ring.NodeID]bool // at the last look
+	paid     time.Time            // the shared budget is spent until then
 	running  [turns]int
 }
 
@@ -41,7 +42,7 @@ func New(d Deps, o Options) (*Worker, error) {
 	w := &Worker{
 		deps: d, opt: o,
 		serving: make(chan struct{}, o.Serving), wake: make(chan struct{}, 1),
-		targets: map[ring.NodeID]*target{}, noLayout: true,
+		targets: map[ring.NodeID]*target{}, alive: map[ring.NodeID]bool{}, noLayout: true,
 	}
 	w.met = newMetrics(d.Registry, w)
 	return w, nil
@@ -70,13 +71,18 @@ func (w *Worker) Kick(id ring.NodeID) {
 	if t := w.targets[id]; t != nil {
 		t.cameAlive(time.Now())
 	}
-	for _, t := range w.targets { // moved hints may have waited for this node
-		if t.last.moved {
+	w.resumeMoved()
+	w.mu.Unlock()
+	w.nudge()
+}
+
+// resumeMoved ends the rest of targets with moved hints, which may have waited for a node that is back. The caller holds w.mu.
+func (w *Worker) resumeMoved() {
+	for _, t := range w.targets {
+		if t.last.moved || t.misplaced > 0 {
 			t.notBefore, t.idle = time.Time{}, 0
 		}
 	}
-	w.mu.Unlock()
-	w.nudge()
 }
 
 func (w *Worker) nudge() {
@@ -196,13 +202,17 @@ func (w *Worker) observe() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.noLayout = e == nil
-	if e != nil && e.Newest().Epoch() != w.epoch {
-		w.epoch = e.Newest().Epoch()
+	if e != nil && liveEpochs(e) != w.epochs {
+		w.epochs = liveEpochs(e)
 		for _, t := range w.targets {
 			t.notBefore, t.idle = time.Time{}, 0
 		}
 	}
 	for id, s := range seen {
+		if s.alive && !w.alive[id] {
+			w.resumeMoved()
+		}
+		w.alive[id] = s.alive
 		t := w.targets[id]
 		if t == nil {
 			if s.held.Hints == 0 && s.dropped == 0 {
@@ -219,3 +229,5 @@ func (w *Worker) observe() {
 		}
 	}
 }
+
+func liveEpochs(e *ring.Epochs) [2]uint64 { return [2]uint64{e.Rings()[0].Epoch(), e.Newest().Epoch()} }

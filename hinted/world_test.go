@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -419,22 +420,9 @@ func (w *world) hint(target ring.NodeID, n, size int) []replica.Key {
 	return ks
 }
 
-// until waits, at most limit of virtual time, for a condition.
-func (w *world) until(limit time.Duration, what string, ok func() bool) {
-	w.t.Helper()
-	for range int(limit / (100 * time.Millisecond)) {
-		synctest.Wait()
-		if ok() {
-			return
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	w.t.Fatalf("not within %v: %s", limit, what)
-}
-
 func (w *world) drained(limit time.Duration, target ring.NodeID) {
 	w.t.Helper()
-	w.until(limit, "drained", func() bool { return w.store.count(target) == 0 })
+	poll.Eventually(w.t, limit, "drained", func() bool { synctest.Wait(); return w.store.count(target) == 0 })
 }
 
 // holds checks that the target has all of what the hints of hint(target, n, size) held.

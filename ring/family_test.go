@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // family is a way in which clusters differ; the tests of balance and movement go through all of them.
@@ -34,9 +36,9 @@ var families = []family{
 	{"some zoneless", cycle(2), cycle("a", "", "b", "c", "d")},
 }
 
-// some returns all families, or with -short, which the race detector runs with, a few of each kind.
+// some returns all families, or under the race detector a few of each kind.
 func some() []family {
-	if !testing.Short() {
+	if !tier.Race {
 		return families
 	}
 	return []family{families[1], families[5], families[9], families[11], families[13]}

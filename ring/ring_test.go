@@ -11,6 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // genLayout draws small layouts of every shape: few and many zones, equal and extreme weights, any Q.
@@ -187,9 +189,7 @@ func TestMovedCountsSlots(t *testing.T) {
 
 // At the largest Q and many members a walk is cut, and never below the primaries.
 func TestWalkIsBounded(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds a large ring")
-	}
+	tier.SkipRace(t, "it builds a large ring")
 	l := families[0].layout(80, 1)
 	l.Partitions = MaxPartitions
 	r := mustNew(t, l, MaxN)

@@ -12,6 +12,8 @@ import (
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/events"
+	"github.com/dunlindb/dunlin/internal/lastbackup"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/internal/survey"
@@ -25,8 +27,10 @@ type Buckets interface {
 	Get(bucket string) buckets.Properties
 	// Check returns the error with which Set would refuse an invalid patch, and changes nothing.
 	Check(bucket string, patch buckets.Patch) error
-	// Set changes the properties and returns the live members that have not confirmed.
+	// Set changes the properties and returns the members that have not confirmed. Members that are down count only for a type.
 	Set(ctx context.Context, bucket string, patch buckets.Patch) (missing []ring.NodeID, err error)
+	// SetLive is Set, but members that are down never count.
+	SetLive(ctx context.Context, bucket string, patch buckets.Patch) (missing []ring.NodeID, err error)
 	// Names returns the buckets that have properties, sorted.
 	Names() []string
 	// Held returns the buckets in which live members have, or had, keys, and the nodes that reported theirs. It does not ask
@@ -79,7 +83,9 @@ type Deps struct {
 
 	Buckets    Buckets
 	Access     *access.Registry
+	Backups    *lastbackup.Registry
 	Cluster    Cluster
+	Events     *events.List
 	Healing    Healing
 	Membership Membership
 	Peers      Peers
@@ -123,7 +129,7 @@ func New(d Deps) *API {
 func (a *API) Endpoints() map[string]peer.Handler {
 	return map[string]peer.Handler{
 		EndpointReport: a.serveReport, EndpointRepair: a.serveRepair, EndpointStaleness: a.serveStaleness,
-		EndpointHistory: a.serveHistory,
+		EndpointHistory: a.serveHistory, EndpointEvents: a.serveEvents,
 	}
 }
 

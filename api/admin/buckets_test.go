@@ -12,8 +12,8 @@ import (
 	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -105,7 +105,7 @@ func TestBucketPropertiesRefused(t *testing.T) {
 	if p := apitest.ProblemOf(t, w.want(500, "PUT", "/buckets/b", `{"r":1}`)); p.Outcome != "indeterminate" {
 		t.Errorf("%+v", p)
 	}
-	w.Store.Err = fmt.Errorf("store it: %w", coordinator.ErrFull)
+	w.Store.Err = fmt.Errorf("store it: %w", replica.ErrFull)
 	if p := apitest.ProblemOf(t, w.want(507, "PUT", "/buckets/b", `{"r":1}`)); p.Outcome != "indeterminate" || !strings.HasSuffix(p.Type, ":disk-full") {
 		t.Errorf("full: %+v", p)
 	}

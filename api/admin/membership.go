@@ -11,7 +11,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -230,7 +230,7 @@ func changeProblem(err error) *web.Problem {
 		return web.NewProblem(http.StatusConflict, "membership", err.Error())
 	}
 	p := web.NewProblem(http.StatusServiceUnavailable, "membership", err.Error())
-	p.Outcome = coordinator.Indeterminate // it may have been decided
+	p.Outcome = peer.Indeterminate // it may have been decided
 	return p
 }
 

@@ -57,6 +57,7 @@ type overviewJSON struct {
 	Clock   time.Time       `json:"clock"` // when this node had all answers
 
 	Replication *survey.Replication `json:"replication,omitempty"` // absent if this node is not ready
+	LastBackup  time.Time           `json:"last_backup,omitzero"`  // when it began
 }
 
 func (a *API) serveReport(context.Context, ring.NodeID, []byte) ([]byte, error) {
@@ -87,7 +88,7 @@ func (a *API) askAll() overviewJSON {
 	}
 	asking.Wait()
 	doc.Region, doc.Regions = a.regions(doc.Members)
-	doc.Replication = surveyed.Replication
+	doc.Replication, doc.LastBackup = surveyed.Replication, a.deps.Backups.Begun()
 	for i, m := range members {
 		found := surveyed.Members[m.ID]
 		doc.Members[i].Contents, doc.Members[i].RoundTrip = found.Contents, float64(found.RoundTrip.Microseconds())/1000

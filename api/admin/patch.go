@@ -54,7 +54,9 @@ func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, to placem
 		case "type":
 			c.Type, p = textProperty(name, value)
 		case "ttl":
-			c.TTL, p = ttlProperty(value)
+			c.TTL, p = durationProperty(name, value, buckets.MinTTL, buckets.MaxTTL)
+		case "changes":
+			c.Changes, p = durationProperty(name, value, buckets.MinChanges, buckets.MaxChanges)
 		case "session":
 			c.Session = new(bool)
 			if err := json.Unmarshal(value, c.Session); err != nil { // null: the default, which is false
@@ -69,7 +71,7 @@ func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, to placem
 				p = web.BadParameter(name, "the body names another bucket than the path")
 			}
 		default:
-			p = web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown property %q; there are r, w, consistency, conflict, type, ttl, session and n", web.Shorten(name)))
+			p = web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown property %q; there are r, w, consistency, conflict, type, ttl, changes, session and n", web.Shorten(name)))
 		}
 		if p != nil {
 			return c, to, p
@@ -145,15 +147,15 @@ func quorumProperty(name string, value json.RawMessage, n web.Replicas) (*string
 	return s, nil
 }
 
-func ttlProperty(value json.RawMessage) (*time.Duration, *web.Problem) {
-	s, p := textProperty("ttl", value)
+func durationProperty(name string, value json.RawMessage, least, most time.Duration) (*time.Duration, *web.Problem) {
+	s, p := textProperty(name, value)
 	if p != nil {
-		return nil, web.BadParameter("ttl", "ttl is not a string such as 30s or 24h")
+		return nil, web.BadParameter(name, name+" is not a string such as 30s or 24h")
 	}
 	if *s == "" || *s == "none" {
 		return new(time.Duration), nil
 	}
-	d, p := web.Query{{Name: "ttl", Value: *s}}.Duration("ttl", 0, buckets.MinTTL, buckets.MaxTTL)
+	d, p := web.Query{{Name: name, Value: *s}}.Duration(name, 0, least, most)
 	return &d, p
 }
 

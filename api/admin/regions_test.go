@@ -27,7 +27,8 @@ func TestPropertiesInRegions(t *testing.T) {
 	w.wantText(400, "PUT", "/buckets/b", `{"r":"each"}`, "only for writes")
 	w.wantText(400, "PUT", "/buckets/b", `{"n":2}`, "less than r=9")
 	w.wantText(400, "PUT", "/buckets/b", `{"consistency":"strong"}`, "cannot have w=each")
-	w.wantText(400, "PUT", "/buckets/s", `{"consistency":"strong","r":"local"}`, "cannot have r=local")
+	w = newWorld(t, api.Options{})
+	w.wantText(202, "PUT", "/buckets/s", `{"consistency":"strong","r":"local","w":"local"}`, `"r":"local","w":"local"`)
 }
 
 func TestBucketsAreListedInTheOwnRegion(t *testing.T) {

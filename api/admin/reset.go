@@ -29,7 +29,7 @@ func (a *API) ResetBucket(r *http.Request, bucket string, timeout time.Duration)
 	ctx, cancel := a.deps.Timeouts.Working(r.Context(), timeout)
 	defer cancel()
 	if a.deps.Buckets.Get(bucket) != (buckets.Properties{}) { // a record would count against the limit of buckets
-		ids, err := a.deps.Buckets.Set(ctx, bucket, patch)
+		ids, err := a.deps.Buckets.SetLive(ctx, bucket, patch)
 		if err != nil {
 			return nil, a.bucketFailure(err)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -47,7 +48,7 @@ func fitsStrong(c buckets.Patch, now buckets.Properties) *web.Problem {
 		return web.BadParameter("conflict", `a strong bucket has no conflicts, so it cannot have conflict=lww; send "conflict":null`)
 	}
 	for name, value := range map[string]*string{"r": cmp.Or(c.R, &now.R), "w": cmp.Or(c.W, &now.W)} {
-		if buckets.OfRegions(*value) {
+		if quorum.NamesRegions(*value) && !quorum.NamesMajority(*value) {
 			return web.BadParameter(name, fmt.Sprintf(`a strong bucket always uses a majority of all regions' primaries, so it cannot have %s=%s; send %q:null`, name, *value, name))
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/dunlindb/dunlin/api"
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/feed"
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/internal/version"
@@ -33,8 +34,8 @@ func newWorld(t testing.TB, opt api.Options) *world {
 	w.Node = apitest.NewNode(t, now)
 	var err error
 	w.handler, err = api.New(api.Deps{
-		KV: new(kv.Service), Explain: new(coordinator.Coordinator), // never called
-		Buckets: w.Buckets, Access: w.Access, Cluster: w.Cluster, Healing: w.Healing, Membership: w.Membership, Peers: w.Peers, Watch: w.Watch,
+		KV: new(kv.Service), Feed: new(feed.Service), Explain: new(coordinator.Coordinator), // never called
+		Buckets: w.Buckets, Access: w.Access, Backups: w.Backups, Cluster: w.Cluster, Healing: w.Healing, Membership: w.Membership, Peers: w.Peers, Watch: w.Watch,
 		Measured: func() staleness.Report { return w.Measured }, Vitals: w.vitals,
 		Self: apitest.Self, Name: "n1", Build: version.Info{Version: "1.2.3", Commit: "0123456789ab"}, Registry: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler), Now: now,
 	}, opt)

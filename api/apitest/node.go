@@ -14,6 +14,8 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/lastbackup"
+	"github.com/dunlindb/dunlin/internal/spread"
 	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/internal/watch"
 	"github.com/dunlindb/dunlin/ring"
@@ -33,6 +35,7 @@ var ErrBroken = errors.New("broken")
 type Node struct {
 	Buckets    *buckets.Registry
 	Access     *access.Registry
+	Backups    *lastbackup.Registry
 	Watch      *watch.Service
 	Store      *Store
 	Peers      *Peers
@@ -61,6 +64,10 @@ func NewNode(t testing.TB, now func() time.Time) *Node {
 	n.Access, err = access.New(access.Deps{
 		Self: Self, Store: n.Store, Peers: n.Peers, Alive: others, Stamp: stamp, Members: others, Secrets: []string{Secret}, Now: now,
 	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.Backups, err = lastbackup.New(spread.Deps{Self: Self, Store: n.Store, Peers: n.Peers, Alive: others}, now)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -91,8 +91,9 @@ components:
         ttl: {type: [string, 'null'], description: 'The lifetime of values. null: they stay.'}
         session: {type: boolean}
         type: {type: string, enum: [counter, set, document]}
+        changes: {type: string, description: How long followers can catch up}
         consistency: {type: string, enum: [strong]}
-        missing: {$ref: '#/components/schemas/Names', description: Live members that have not confirmed the change}
+        missing: {$ref: '#/components/schemas/Names', description: 'Live members that have not confirmed the change; for a `type`, also those that are down'}
         epoch: {type: integer, format: int64, description: The epoch that changes n or consistency}
         progress: {type: string, description: The path to watch}
         cost: {type: string, description: What gets worse with the new n}
@@ -100,7 +101,7 @@ components:
         - {bucket: cache, n: 3, r: quorum, w: quorum, conflict: lww, ttl: 24h0m0s}
     BucketChange:
       type: object
-      description: The properties to change. null restores a default, and so does an empty `r`, `w`, `conflict`, `type` or `ttl`.
+      description: The properties to change. null restores a default, and so does an empty `r`, `w`, `conflict`, `type`, `changes` or `ttl`.
       properties:
         n: {type: [integer, 'null'], minimum: 1, maximum: 15, description: Replicas of each key. A new n is a change of the members.}
         r: {type: [string, 'null'], description: The default of the parameter `r`}
@@ -109,6 +110,7 @@ components:
         ttl: {type: [string, 'null'], description: 'The lifetime of values, from 1ms to ten years'}
         session: {type: [boolean, 'null'], description: Each client has a session without asking for it.}
         type: {type: [string, 'null'], description: '`counter`, `set` or `document`: the nodes merge the values.'}
+        changes: {type: [string, 'null'], description: 'Lets clients follow the bucket, and catch up for so long: 2h to 720h'}
         consistency: {type: [string, 'null'], description: '`strong` makes each key of a new bucket linearizable, for ever. The default is `eventual`.'}
       examples:
         - {conflict: lww, ttl: 24h}

@@ -40,6 +40,21 @@ paths:
               schema: {$ref: '#/components/schemas/History'}
         default: *error
 
+  /cluster/events:
+    get:
+      operationId: getEvents
+      tags: [cluster]
+      summary: Show the last events of a node
+      parameters:
+        - *node
+      responses:
+        '200':
+          description: Up to 200 events since the node's start, the oldest first
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/EventList'}
+        default: *error
+
   /cluster/ring:
     get:
       operationId: getRing
@@ -143,6 +158,18 @@ paths:
               schema: {$ref: '#/components/schemas/StartedRepair'}
         default: *error
 
+  /cluster/backup:
+    post:
+      operationId: reportBackup
+      tags: [cluster]
+      summary: Record that a complete backup was made
+      parameters:
+        - {name: age, in: query, description: 'How long ago the backup began, such as 90s', schema: {type: string, default: 0s}}
+      responses:
+        '204':
+          description: The time is on the disk of the node that answers. The other members get it from there.
+        default: *error
+
   /cluster/staleness:
     get:
       operationId: getStaleness
@@ -204,6 +231,7 @@ components:
         region: *region
         regions: {type: array, items: {$ref: '#/components/schemas/Region'}, description: The asking node's region comes first.}
         replication: {$ref: '#/components/schemas/Replication'}
+        last_backup: {type: string, format: date-time, description: When the last complete backup began}
         clock: &time {type: string, format: date-time}
     MemberReport:
       type: object
@@ -286,6 +314,22 @@ components:
         disk_free: {type: integer, format: int64, description: Bytes}
         disk_total: {type: integer, format: int64, description: Bytes}
         hints: {type: integer, format: int64, description: Hints that it holds for other nodes}
+
+    EventList:
+      type: object
+      required: [node, events]
+      properties:
+        node: *text
+        events: {type: array, items: {$ref: '#/components/schemas/NodeEvent'}}
+    NodeEvent:
+      type: object
+      required: [time, kind, text, count]
+      properties:
+        time: *time
+        kind: {type: string, description: 'started, down, up, change, repair, hints, backup, warning or error. Later releases may add kinds'}
+        member: {type: string, description: The name of the member that the event concerns}
+        text: {type: string, description: A sentence for people}
+        count: {type: integer, description: How often the event happened. The time is that of the last repetition}
 
     Ring:
       type: object

@@ -21,6 +21,7 @@ paths:
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/max_staleness'
         - $ref: '#/components/parameters/wait'
+        - $ref: '#/components/parameters/type'
         - $ref: '#/components/parameters/Dunlin-Session'
         - $ref: '#/components/parameters/If-Match'
         - $ref: '#/components/parameters/If-None-Match'
@@ -126,8 +127,11 @@ paths:
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/since'
         - $ref: '#/components/parameters/ttl'
+        - $ref: '#/components/parameters/keepttl'
         - $ref: '#/components/parameters/returnbody'
         - $ref: '#/components/parameters/replace'
+        - $ref: '#/components/parameters/type'
+        - $ref: '#/components/parameters/oversize'
         - $ref: '#/components/parameters/Dunlin-Context'
         - $ref: '#/components/parameters/Dunlin-Session'
         - $ref: '#/components/parameters/Idempotency-Key'
@@ -203,6 +207,7 @@ paths:
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/since'
         - $ref: '#/components/parameters/ttl'
+        - $ref: '#/components/parameters/keepttl'
         - $ref: '#/components/parameters/returnbody'
         - $ref: '#/components/parameters/replace'
         - $ref: '#/components/parameters/add'
@@ -234,6 +239,7 @@ paths:
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/since'
         - $ref: '#/components/parameters/ttl'
+        - $ref: '#/components/parameters/keepttl'
         - $ref: '#/components/parameters/returnbody'
         - $ref: '#/components/parameters/replace'
         - $ref: '#/components/parameters/Dunlin-Session'
@@ -257,7 +263,9 @@ paths:
       operationId: listKeys
       tags: [keys]
       summary: List the keys of a bucket
-      description: Keys come in byte order. Send `next` as `after` until there is no `next`. A page may be shorter than `limit`.
+      description: >-
+        Keys come in byte order. Send `next` as `after`, or with `reverse` as `before`, until there is no `next`. A page may be shorter
+        than `limit`.
       parameters:
         - $ref: '#/components/parameters/r'
         - $ref: '#/components/parameters/pr'
@@ -268,6 +276,8 @@ paths:
         - $ref: '#/components/parameters/consistency'
         - {name: prefix, in: query, description: List only keys that begin with this., schema: {type: string}}
         - {name: after, in: query, description: List only keys that sort behind this., schema: {type: string}}
+        - {name: before, in: query, description: List only keys that sort before this., schema: {type: string}}
+        - {name: reverse, in: query, description: List in descending order., schema: {type: boolean, default: false}}
         - {name: limit, in: query, description: Keys of a page, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
         - {name: values, in: query, description: 'List values, contexts and ETags, too.', schema: {type: boolean, default: false}}
         - $ref: '#/components/parameters/Dunlin-Session'
@@ -283,6 +293,35 @@ paths:
               schema: {$ref: '#/components/schemas/KeyPage'}
             application/x-ndjson:
               schema: {$ref: '#/components/schemas/KeyLine'}
+        default: *error
+    delete:
+      operationId: deleteRange
+      tags: [keys]
+      summary: Delete a range of keys
+      description: Deletes the keys that a listing shows, one by one. A key that is written meanwhile may stay.
+      parameters:
+        - $ref: '#/components/parameters/w'
+        - $ref: '#/components/parameters/dw'
+        - $ref: '#/components/parameters/pw'
+        - $ref: '#/components/parameters/r'
+        - $ref: '#/components/parameters/sloppy'
+        - $ref: '#/components/parameters/timeout'
+        - $ref: '#/components/parameters/consistency'
+        - {name: prefix, in: query, required: true, description: Delete only keys that begin with this., schema: {type: string, minLength: 1}}
+        - {name: after, in: query, description: Delete only keys that sort behind this., schema: {type: string, minLength: 1}}
+        - {name: before, in: query, description: Delete only keys that sort before this., schema: {type: string, minLength: 1}}
+      responses:
+        '200':
+          description: All listed keys of the range are deleted.
+          <<: &deletedRange
+            headers:
+              Dunlin-Consistency: {$ref: '#/components/headers/Dunlin-Consistency'}
+            content:
+              application/json:
+                schema: {$ref: '#/components/schemas/DroppedKeys'}
+        '202':
+          description: Half of the timeout has passed. Repeat the request with `next` as `after`.
+          <<: *deletedRange
         default: *error
     post:
       operationId: createKey
@@ -301,6 +340,7 @@ paths:
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/since'
         - $ref: '#/components/parameters/ttl'
+        - $ref: '#/components/parameters/keepttl'
         - $ref: '#/components/parameters/returnbody'
         - $ref: '#/components/parameters/Dunlin-Session'
         - $ref: '#/components/parameters/Idempotency-Key'
@@ -314,6 +354,35 @@ paths:
             Location: {$ref: '#/components/headers/Location'}
           content: *valueContent
         '300': *siblings
+        default: *error
+
+  /changes/{bucket}:
+    parameters:
+      - $ref: '#/components/parameters/bucket'
+    get:
+      operationId: followBucket
+      tags: [keys]
+      summary: Follow the changes of a bucket
+      description: >-
+        The bucket needs the property `changes`. Apply each page, keep its `cursor`, and send that with the next request. After 410, build a
+        new copy without a cursor.
+      parameters:
+        - {name: cursor, in: query, description: 'Of the last page. Without it, all keys come first; `now` skips them.', schema: {type: string}}
+        - {name: prefix, in: query, description: Follow only keys that begin with this., schema: {type: string}}
+        - {name: limit, in: query, description: Events of a page, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
+        - {name: values, in: query, description: '`false` omits the bytes of the values.', schema: {type: boolean, default: true}}
+        - {name: wait, in: query, description: 'How long to wait for a change, up to 5m', schema: {$ref: '#/components/schemas/Duration'}}
+        - $ref: '#/components/parameters/timeout'
+        - {name: Last-Event-ID, in: header, description: 'In a stream, it replaces `cursor`.', schema: {type: string}}
+      responses:
+        '200':
+          description: >-
+            A page. With `Accept: text/event-stream`, each page is an unnamed event whose id is the cursor. An event `problem` ends the stream.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/ChangePage'}
+            text/event-stream:
+              schema: {type: string}
         default: *error
 
   /batch:
@@ -335,8 +404,11 @@ paths:
         - $ref: '#/components/parameters/consistency'
         - $ref: '#/components/parameters/since'
         - $ref: '#/components/parameters/ttl'
+        - $ref: '#/components/parameters/keepttl'
         - $ref: '#/components/parameters/returnbody'
         - $ref: '#/components/parameters/replace'
+        - $ref: '#/components/parameters/type'
+        - $ref: '#/components/parameters/oversize'
         - $ref: '#/components/parameters/pr'
       requestBody:
         required: true

@@ -4,12 +4,12 @@ components:
     r:
       name: r
       in: query
-      description: Replicas that a read hears; some writes read first. The default is the bucket's, else the node's.
+      description: Replicas that a read hears; some writes read first. The default is the bucket's, else the node's. A strong bucket takes only `quorum` and `local`.
       schema: &quorum {$ref: '#/components/schemas/Quorum'}
     w:
       name: w
       in: query
-      description: Replicas that must have stored a write. The default is the bucket's, else the node's.
+      description: Replicas that must have stored a write. The default is the bucket's, else the node's. A strong bucket takes only `quorum` and `local`.
       schema: *quorum
     dw:
       name: dw
@@ -68,6 +68,11 @@ components:
       in: query
       description: The lifetime of the value, from 1ms to ten years, or `none`. The default is the bucket's.
       schema: *duration
+    keepttl:
+      name: keepttl
+      in: query
+      description: A key that has an expiry keeps it, and `ttl` applies to any other. The bucket must have a type, or be strong.
+      schema: {type: boolean, default: false}
     returnbody:
       name: returnbody
       in: query
@@ -77,6 +82,16 @@ components:
       name: replace
       in: query
       description: Replace what a read of R replicas finds, without a context.
+      schema: {type: boolean, default: false}
+    type:
+      name: type
+      in: query
+      description: Treat the bucket as one without a type. A restore writes values that are older than the type this way. Of the writes, only a put takes it, and needs the right admin.
+      schema: {type: string, enum: [none]}
+    oversize:
+      name: oversize
+      in: query
+      description: Allow a put of a set or document of 1 MiB, and 400 siblings of 20 MiB in all, as a restore needs it. It needs the right admin.
       schema: {type: boolean, default: false}
     add:
       name: add
@@ -239,6 +254,24 @@ components:
         next: *next
         next_encoding: *encoding
 
+    ChangePage:
+      type: object
+      required: [changes, cursor]
+      properties:
+        changes: {type: array, items: {$ref: '#/components/schemas/ChangeEvent'}}
+        cursor: {type: string, description: 'Keep it, also if the page is empty.'}
+        more: {type: boolean, description: Ask again at once. The first page without it ends the listing.}
+        complete: {type: boolean, description: The follower has every write that a majority of primaries held before the request.}
+        missing: {$ref: '#/components/schemas/Names', description: Members that did not answer}
+        reset: {type: boolean, description: 'The stream has begun anew: drop the old copy.'}
+    ChangeEvent:
+      type: object
+      description: The state of a key
+      required: [key]
+      properties:
+        <<: *entryProperties
+        deleted: {type: boolean, description: The key has no value.}
+        problem: {$ref: '#/components/schemas/Problem', description: The key's only copy is unreadable.}
     BatchOperation:
       type: object
       description: One line of a batch
@@ -255,6 +288,7 @@ components:
         expires: {type: string, format: date-time}
         context: *text
         idempotency_key: *text
+        if_none_match: {type: string, description: 'Of a put: * makes it 412 if the key has a value'}
         add:
           description: 'Of a change: a number for a counter, or elements for a set'
           oneOf: [*int64, {type: array, items: *text}]
@@ -263,6 +297,7 @@ components:
         since: *text
         min: *int64
         max: *int64
+        keepttl: {type: boolean}
       examples:
         - {op: put, bucket: carts, key: alice, value: plum}
     BatchResult:

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/apitest"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 const (
@@ -24,9 +25,7 @@ const (
 // 10,000 idle connections cost bounded memory, and the server still answers others. The clients are a process of
 // their own: both ends in one would need more open files than many machines allow one process.
 func TestManyIdleConnections(t *testing.T) {
-	if testing.Short() {
-		t.Skip("opens thousands of connections")
-	}
+	tier.SkipRace(t, "it opens thousands of connections")
 	var rl syscall.Rlimit // Go has raised the soft limit to the hard one already
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &rl); err != nil {
 		t.Fatal(err)

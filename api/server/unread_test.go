@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/api/apitest"
-	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/peer"
 )
 
 // A request that net/http refuses by itself is answered as every other one, and the client hears what to change.
@@ -48,7 +48,7 @@ func TestUnreadableRequests(t *testing.T) {
 				t.Fatal(err)
 			}
 			p := apitest.ProblemOf(t, rec)
-			if res.StatusCode != c.status || !strings.Contains(p.Detail, c.cure) || p.Outcome != coordinator.None || !res.Close {
+			if res.StatusCode != c.status || !strings.Contains(p.Detail, c.cure) || p.Outcome != peer.None || !res.Close {
 				t.Errorf("%s after %q: %d %+v", c.name, before, res.StatusCode, p)
 			}
 		}

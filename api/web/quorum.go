@@ -3,7 +3,8 @@ package web
 import (
 	"errors"
 	"fmt"
-	"strings"
+
+	"github.com/dunlindb/dunlin/internal/quorum"
 )
 
 // Replicas are the replicas of a key, among which r and w choose.
@@ -13,32 +14,18 @@ type Replicas struct {
 	Regional bool
 }
 
-var errReadEach = errors.New("each is only for writes; a read with r=local sees every write that had w=each, and r=all hears every region")
-
-// ParseQuorum reads s, the value of the parameter name, which is r or w. It is a number from 1 to N, or a word. For local and each, the
-// result is what they mean in a single region.
+// ParseQuorum returns the level in s, the value of the parameter name, which is r or w. Its errors are worded for a client.
 func (r Replicas) ParseQuorum(name, s string) (int, error) {
-	switch strings.ToLower(s) {
-	case "one":
-		return 1, nil
-	case "quorum", "local":
-		return r.N/2 + 1, nil
-	case "each":
-		if name == "r" {
-			return 0, errReadEach
-		}
-		return r.N/2 + 1, nil
-	case "all":
-		return r.N, nil
-	}
-	k, err := decimal(s)
+	level, err := quorum.Parse(name, s, r.N)
 	switch {
+	case errors.Is(err, quorum.ErrReadEach):
+		return 0, fmt.Errorf("%w; a read with r=local sees every write that had w=each, and r=all hears every region", err)
+	case errors.Is(err, quorum.ErrSyntax):
+		return 0, fmt.Errorf("%q is %w; use 1 to %d, %s", Shorten(s), err, r.N, r.Words(name))
 	case err != nil:
-		return 0, fmt.Errorf("%q is no number of replicas; use 1 to %d, %s", Shorten(s), r.N, r.Words(name))
-	case k < 1 || k > r.N:
 		return 0, fmt.Errorf("%s is out of range: a key has N=%d replicas; use 1 to %d, %s", Shorten(s), r.N, r.N, r.Words(name))
 	}
-	return k, nil
+	return level, nil
 }
 
 // Words lists the words that a message offers for the parameter name.

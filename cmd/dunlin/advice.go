@@ -43,7 +43,7 @@ func advice(err error) string {
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
 	switch {
 	case isDial(err):
-		return "is the node running? --url (DUNLIN_URL) names another"
+		return "is the node running? Start it, or name another with --url (DUNLIN_URL)"
 	case op != nil && op.Op == "remote error" && strings.Contains(op.Err.Error(), "certificate"):
 		return "the server needs a --client-cert (DUNLIN_CLIENT_CERT) that has not expired and that its --tls-client-ca has signed; dunlin cert --client makes one"
 	case notTLS, errors.Is(err, http.ErrSchemeMismatch):
@@ -65,7 +65,7 @@ func adviceForCertificate(err error) string {
 	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
 		return "check the clock of this machine, or renew the certificate with dunlin cert"
 	}
-	return "--ca (DUNLIN_CA) names the authority of the nodes"
+	return "give the nodes' certificate authority with --ca (DUNLIN_CA)"
 }
 
 func adviceForProblem(p *client.Problem) string {

@@ -55,7 +55,7 @@ func TestAdviceAboutHTTPSWorks(t *testing.T) {
 	expectRun(t, 1, "add this one with dunlin cert --hosts", status...)
 	expectRun(t, 0, "", "cert", "keys", "--hosts", "n1,127.0.0.1")
 	files.Look()
-	expectRun(t, 1, "--ca (DUNLIN_CA) names the authority", status...)
+	expectRun(t, 1, "certificate authority with --ca (DUNLIN_CA)", status...)
 	status = append(status, "--ca", "keys/ca.crt")
 	expectRun(t, 1, "or --client-cert", status...)
 	with := func(flags ...string) []string { return slices.Concat(status, flags) }

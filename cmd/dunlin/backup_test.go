@@ -80,7 +80,7 @@ func TestRestoredUsersKeepTheirTokens(t *testing.T) {
 	revoked := strings.TrimSpace(command(t, "", "user token shop"+from+operator, 0, "dnl_"))
 	command(t, "", "user revoke shop "+revoked+from+operator, 0, "")
 	command(t, "", "kv put orders k v"+from+token, 0, "")
-	command(t, "", "backup -"+from+token, 0, "only the buckets that you may read")
+	command(t, "", "backup - --partial"+from+token, 0, "only the buckets that the token may read")
 	saved := command(t, "", "backup -"+from+operator, 0, "1 key, 1 bucket, 1 user")
 
 	command(t, saved, "restore -"+to+operator, 0, "0 users")

@@ -33,7 +33,7 @@ type benchCmd struct {
 	Arrivals    string  `default:"poisson" placeholder:"poisson|even" help:"How the operations of an open loop are spaced."`
 
 	Mix       loadgen.Mix       `default:"put=50,get=50" placeholder:"KIND=SHARE" help:"Shares of put, get and delete."`
-	Dist      string            `default:"uniform" placeholder:"uniform|zipfian|latest" help:"Which keys: all alike, few of them hot, or writes in turn with reads of what was written last."`
+	Dist      string            `default:"uniform" placeholder:"uniform|zipfian|latest" help:"How keys are chosen: uniformly, with a few hot keys, or in sequence with reads of the latest writes."`
 	Theta     float64           `default:"0.99" placeholder:"NUMBER" help:"Skew of zipfian and latest, above 0 and below 1."`
 	Keys      int               `default:"100000" placeholder:"NUMBER" help:"Size of the key space."`
 	ValueSize loadgen.SizeRange `default:"1024" placeholder:"BYTES|MIN..MAX" help:"Size of the values, e.g. 1KiB or 100..2000."`

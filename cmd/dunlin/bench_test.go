@@ -15,6 +15,8 @@ import (
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/node"
 	"github.com/dunlindb/dunlin/internal/proof/loadgen"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // singleNode starts a real node in this process, a cluster of one, and returns
@@ -48,7 +50,7 @@ func singleNode(t *testing.T, settings ...func(*config.Config)) string {
 		}
 	})
 	url := "http://" + n.Addr().String()
-	eventually(t, "a node that is ready", func() bool {
+	poll.Eventually(t, patience, "a node that is ready", func() bool {
 		resp, err := http.Get(url + "/readyz")
 		if err != nil {
 			return false
@@ -81,9 +83,7 @@ func bench(t *testing.T, args ...string) (r loadgen.Result, said string) {
 // A small load on a real node: what the load counts is what the node did, and
 // the files are there.
 func TestBenchAgainstARealNode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a node and loads it for seconds")
-	}
+	tier.SkipRace(t, "it starts a node and loads it for seconds")
 	url := singleNode(t)
 	plot := filepath.Join(t.TempDir(), "out.png")
 	r, said := bench(t, "--url", url, "--preload", "--keys", "50", "--mix", "put=40,get=40,delete=20", "--dist", "zipfian", "--rate", "200", "-c", "8",

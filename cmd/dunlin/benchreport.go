@@ -59,7 +59,7 @@ func (c *benchCmd) report(s *streams, r *loadgen.Result) error {
 	case r.Errors > 0:
 		return fmt.Errorf("%d of %d operations failed", r.Errors, r.Ops)
 	case r.Unsent > 0:
-		return fmt.Errorf("%d operations were due and never sent: the rate is beyond what %d connections to this cluster can do", r.Unsent, r.Spec.Connections)
+		return fmt.Errorf("%d operations were due and never sent: %d connections cannot reach this rate; lower --rate", r.Unsent, r.Spec.Connections)
 	case r.Ops == 0:
 		return fmt.Errorf("no operation was measured")
 	}

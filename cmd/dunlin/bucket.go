@@ -87,7 +87,7 @@ func printProperties(ctx context.Context, s *streams, b *client.Bucket) error {
 }
 
 // spreadWait is how long bucket set follows its change. That is enough for the members to notice a dead one.
-const spreadWait = 20 * time.Second
+var spreadWait = 20 * time.Second
 
 // Run changes the properties and prints the result.
 func (c *bucketSet) Run(ctx context.Context, s *streams) error {
@@ -108,6 +108,11 @@ func (c *bucketSet) Run(ctx context.Context, s *streams) error {
 		if err != nil {
 			return err
 		}
+		if _, named := change["type"]; named && !everywhere {
+			if everywhere, err = awaitType(ctx, cluster, c.Bucket, change); err != nil {
+				return err
+			}
+		}
 		if !everywhere {
 			brief, cancel := context.WithTimeout(ctx, spreadWait)
 			defer cancel()
@@ -115,11 +120,31 @@ func (c *bucketSet) Run(ctx context.Context, s *streams) error {
 			case brief.Err() != nil: // a new n may copy data for hours
 				fmt.Fprintln(s.err, "the change has not reached all nodes yet; dunlin status shows the progress of a new n or consistency")
 			case err != nil:
-				return fmt.Errorf("the change is accepted, but not through: %w; see dunlin status --watch", err)
+				return fmt.Errorf("the change was accepted, but has not finished: %w; see dunlin status --watch", err)
 			}
 		}
 		return printProperties(ctx, s, cluster.Bucket(c.Bucket))
 	})
+}
+
+// awaitType repeats the type of a change until every member has confirmed it, for spreadWait at most. It reports whether the whole
+// change is done then: a new n or consistency may still be under way.
+func awaitType(ctx context.Context, cluster *client.Client, bucket string, change client.Properties) (done bool, err error) {
+	for end := time.Now().Add(spreadWait); time.Now().Before(end); {
+		everywhere, err := cluster.Bucket(bucket).SetProperties(ctx, client.Properties{"type": change["type"]})
+		if everywhere || err != nil {
+			_, n := change["n"]
+			_, consistency := change["consistency"]
+			return !n && !consistency, err
+		}
+		select {
+		case <-ctx.Done():
+			return false, ctx.Err()
+		case <-time.After(time.Second / 2):
+		}
+	}
+	return false, fmt.Errorf("the type of bucket %s is stored, but members that are down or cut off do not know it, and may take writes "+
+		"of another type; dunlin status names them. Repeat this command when they are back, before clients write", bucket)
 }
 
 // Run counts the keys, asks, and drops the bucket.

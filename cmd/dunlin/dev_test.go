@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // pidOf reads the pid of a node from dev's table.
@@ -96,7 +98,7 @@ func TestNodesEndWhenDevIsKilled(t *testing.T) {
 	_ = p.Process.Kill()
 	<-p.done
 	for _, n := range []string{"n1", "n2"} {
-		eventually(t, n+" to stop", func() bool { return exists(filepath.Join(dir, n, "stopped")) })
+		poll.Eventually(t, patience, n+" to stop", func() bool { return exists(filepath.Join(dir, n, "stopped")) })
 	}
 	p = launch(t, nil, "dev", "--dir", dir, "--port-base", base, "--nodes", "2")
 	p.says(t, "Ctrl-C stops all")

@@ -17,13 +17,13 @@ func TestExportSaysWhatItLeavesOut(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const one = `{"key":"one","value":"=1+1","content_type":"text/plain"}` + "\n"
+	const one = `{"key":"one","value":"=1+1","content_type":"text/plain","expires":null}` + "\n"
 	for _, test := range []struct {
 		args, out, said string
 		code            int
 	}{
 		{"b", one, "two has several values\ndunlin: keys with several values were left out: 1 of 2; give --siblings", 1},
-		{"b --siblings newest", one + `{"key":"two","value":"same","content_type":"text/plain"}` + "\n", "", 0},
+		{"b --siblings newest", one + `{"key":"two","value":"same","content_type":"text/plain","expires":null}` + "\n", "", 0},
 		{"b --prefix o --format csv --bom", "\ufeffkey,value,encoding,content_type,content_encoding,expires,key_encoding\none,PTErMQ==,base64,text/plain,,,\n", "", 0},
 		{"typo", "", "no keys were found in typo", 0},
 	} {

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 )
 
@@ -19,6 +20,8 @@ func (f *fakeCluster) batch(w http.ResponseWriter, r *http.Request) {
 		if op["op"] == "put" {
 			put := httptest.NewRequestWithContext(r.Context(), http.MethodPut, "/", strings.NewReader(op["value"]))
 			put.Header = http.Header{"Content-Type": {op["content_type"]}, "Idempotency-Key": {op["idempotency_key"]}}
+			put.Header.Set("If-None-Match", op["if_none_match"])
+			put.Header.Set("Dunlin-Context", op["context"])
 			answer := httptest.NewRecorder()
 			f.put(answer, put, key)
 			if result["status"] = answer.Code; answer.Code >= 400 {
@@ -30,6 +33,7 @@ func (f *fakeCluster) batch(w http.ResponseWriter, r *http.Request) {
 				siblings = append(siblings, map[string]string{"value": v.text, "content_type": v.contentType})
 			}
 			result["status"], result["siblings"] = http.StatusMultipleChoices, siblings
+			result["context"] = strconv.Itoa(f.keys[key][len(f.keys[key])-1].dot)
 		}
 		if r.Context().Err() != nil || json.NewEncoder(w).Encode(result) != nil {
 			return

@@ -23,6 +23,8 @@ type kvCmd struct {
 	Rm  kvRm  `cmd:"" help:"Delete a key."`
 	Ls  kvLs  `cmd:"" help:"List the keys of a bucket, or the buckets."`
 
+	RmRange kvRmRange `cmd:"" help:"Delete the keys that ls shows for a prefix and bounds."`
+
 	Watch kvWatch `cmd:"" help:"Print the value of a key whenever it changes."`
 
 	Add       kvAdd       `cmd:"" help:"Add to a counter, or to a number in a strong bucket."`

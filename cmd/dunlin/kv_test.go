@@ -71,6 +71,20 @@ func TestFlagDefaultsAreTheDefaults(t *testing.T) {
 	}
 }
 
+func TestWritesSayThatTooFewReplicasAnswered(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Dunlin-Degraded", "true")
+		fmt.Fprint(w, "1")
+	}))
+	defer node.Close()
+	s := kvShell{t, node.URL}
+	for _, args := range []string{"add b k", "change-set b k --remove=x", "patch b k {}", "put b k 1", "rm b k"} {
+		if out := s.want(0, "too few replicas", strings.Fields("kv "+args)...); strings.Contains(out, "too few") {
+			t.Errorf("%s warns on stdout: %s", args, out)
+		}
+	}
+}
+
 func TestGetSaysThatTooFewReplicasAnswered(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Dunlin-Degraded", "true")

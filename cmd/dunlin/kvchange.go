@@ -13,17 +13,23 @@ import (
 
 // changing are the arguments and flags that the changes of counters, sets and documents share.
 type changing struct {
-	target `embed:""`
-	acking `embed:""`
-	ID     string         `name:"idempotency-key" placeholder:"TEXT" help:"Name of this change. A repeated command with the same name has no second effect."`
-	TTL    *time.Duration `name:"ttl" placeholder:"DURATION" help:"The whole key expires after this, e.g. 30s, 24h."`
+	target     `embed:""`
+	acking     `embed:""`
+	conditions `embed:""`
+	R          string         `name:"r" placeholder:"1..N|one|local|quorum|all" help:"Replicas to hear before the change."`
+	ID         string         `name:"idempotency-key" placeholder:"TEXT" help:"Name of this change. A repeated command with the same name has no second effect."`
+	TTL        *time.Duration `name:"ttl" placeholder:"DURATION" help:"The whole key expires after this, e.g. 30s, 24h."`
+	KeepTTL    bool           `name:"keep-ttl" help:"If the key has an expiry, keep it. --ttl applies only if it has none."`
 }
 
 // run makes a change and prints the key's new value.
 func (c changing) run(ctx context.Context, s *streams, change func(context.Context, *client.Bucket, client.Write) (*client.Written, error)) error {
 	opt := c.options(c.target)
-	opt.IdempotencyKey, opt.ReturnBody = c.ID, true
-	var err error
+	opt.IdempotencyKey, opt.ReturnBody, opt.KeepTTL, opt.R = c.ID, true, c.KeepTTL, c.R
+	err := c.apply(&opt)
+	if err != nil {
+		return err
+	}
 	if opt.TTL, err = lifetime(c.TTL); err != nil {
 		return err
 	}
@@ -32,11 +38,11 @@ func (c changing) run(ctx context.Context, s *streams, change func(context.Conte
 		return err
 	}
 	defer done()
-	w, err := change(ctx, b, opt)
+	w, err := c.send(ctx, opt, func(ctx context.Context) (*client.Written, error) { return change(ctx, b, opt) })
 	if err != nil {
-		return c.named(err)
+		return err
 	}
-	trace(s.err, w.Trace)
+	remark(s.err, w)
 	if w.Object == nil { // a repeated change of a key that was deleted since
 		return nil
 	}
@@ -57,7 +63,7 @@ type kvAdd struct {
 
 // Help is shown below the flags of add.
 func (kvAdd) Help() string {
-	return `The bucket must be strong, or of the type counter. An absent key counts as 0. Prints the new count.`
+	return `The bucket must be strong, or of the type counter. An absent key counts as 0. Prints the new count.` + conditionHelp
 }
 
 // Run adds to a counter.
@@ -77,7 +83,7 @@ type kvChangeSet struct {
 
 // Help is shown below the flags of change-set.
 func (kvChangeSet) Help() string {
-	return `The bucket's type must be set. Removals are done first. Prints the new set as JSON.`
+	return `The bucket's type must be set. Removals are done first. Prints the new set as JSON.` + conditionHelp
 }
 
 // Run changes a set.
@@ -99,7 +105,7 @@ type kvPatch struct {
 // Help is shown below the flags of patch.
 func (kvPatch) Help() string {
 	return `The bucket's type must be document. The patch is a JSON object (RFC 7396): its fields are set, and null removes one.
-Prints the new document.`
+Prints the new document.` + conditionHelp
 }
 
 // Run patches a document.

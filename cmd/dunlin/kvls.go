@@ -19,9 +19,12 @@ const pageSize = 1000
 type kvLs struct {
 	nodes   `embed:""`
 	Bucket  string        `arg:"" optional:"" help:"Bucket. Without it the buckets are listed."`
-	Prefix  string        `placeholder:"TEXT" help:"Only keys that start so."`
-	After   string        `placeholder:"KEY" help:"Only keys behind this one."`
+	Prefix  string        `placeholder:"TEXT" help:"Only keys that begin with this."`
+	After   string        `placeholder:"KEY" help:"Only keys that sort after this one."`
+	Before  string        `placeholder:"KEY" help:"Only keys that sort before this one."`
+	Reverse bool          `help:"Descending order."`
 	Limit   int           `placeholder:"NUMBER" help:"Stop after so many keys. Default: all."`
+	R       string        `name:"r" placeholder:"1..N|one|local|quorum|all" help:"Replicas that list each key."`
 	Values  bool          `help:"With values; needs --output json."`
 	Output  string        `enum:"text,json" default:"text" short:"o" placeholder:"text|json" help:"text: one key a line, quoted where it has control characters. json: one object a line."`
 	Timeout time.Duration `default:"30s" placeholder:"DURATION" help:"Time limit for each page of keys, at most 60s."`
@@ -33,7 +36,10 @@ func (c *kvLs) Run(ctx context.Context, s *streams) (err error) {
 		return errors.New("--values needs --output json")
 	}
 	if c.Limit < 0 {
-		return fmt.Errorf("--limit: %d is less than 0", c.Limit)
+		return fmt.Errorf("--limit: %d is less than 0; leave the flag out to list all keys", c.Limit)
+	}
+	if c.Bucket == "" && (c.Before != "" || c.Reverse) {
+		return errors.New("--before and --reverse are for keys; give a bucket")
 	}
 	cluster, err := c.connect(ctx, client.Options{})
 	if err != nil {
@@ -44,7 +50,7 @@ func (c *kvLs) Run(ctx context.Context, s *streams) (err error) {
 	if c.Bucket == "" {
 		return c.buckets(ctx, cluster, out)
 	}
-	opt := client.List{Prefix: c.Prefix, After: c.After, Values: c.Values, Timeout: c.Timeout}
+	opt := client.List{Prefix: c.Prefix, After: c.After, Before: c.Before, Reverse: c.Reverse, R: c.R, Values: c.Values, Timeout: c.Timeout}
 	if c.Limit <= pageSize { // 0, too: the client chooses then
 		opt.Limit = c.Limit
 	}

@@ -67,6 +67,7 @@ type kvPut struct {
 	R           string         `name:"r" placeholder:"1..N|one|local|quorum|all" help:"Replicas to hear from in the read before the write."`
 	Blind       bool           `help:"Do not read first: what is there stays beside the new value (siblings), unless the bucket says otherwise."`
 	TTL         *time.Duration `name:"ttl" placeholder:"DURATION" help:"The value expires after this, e.g. 30s, 24h."`
+	KeepTTL     bool           `name:"keep-ttl" help:"In a typed or strong bucket: keep the key's expiry, if it has one."`
 	Replace     bool           `help:"Replace what the node sees, in one request instead of two. Needs nodes that know replace=true."`
 	ContentType string         `placeholder:"TYPE" help:"Content type of the value. Without it text/plain or application/octet-stream."`
 	Output      string         `enum:"text,json" default:"text" short:"o" placeholder:"text|json" help:"How to print the result. JSON has the new ETag."`
@@ -86,13 +87,13 @@ func (c *kvPut) writeOptions(value []byte) (client.Write, error) {
 	}
 	switch {
 	case c.Replace && (c.Blind || opt.Context != ""):
-		return opt, errors.New("--replace excludes --blind and --context")
+		return opt, errors.New("--replace excludes --blind and --context; give one of them")
 	case c.IfMatch != nil && c.IfAbsent:
 		return opt, errors.New("--if-match needs a value and --if-absent needs none; give one of them")
 	case c.IfMatch != nil && (c.Blind || c.R != ""):
 		return opt, errors.New("--if-match excludes --blind and --r: the node reads the key, with the bucket's r")
 	}
-	opt.ContentType, opt.Replace = c.ContentType, c.Replace
+	opt.ContentType, opt.Replace, opt.KeepTTL = c.ContentType, c.Replace, c.KeepTTL
 	if opt.ContentType == "" && isText(value) {
 		opt.ContentType = "text/plain; charset=utf-8"
 	}
@@ -134,11 +135,11 @@ func (c *kvPut) Run(ctx context.Context, s *streams) error {
 	if err != nil {
 		return err
 	}
-	trace(s.err, w.Trace)
+	remark(s.err, w)
 	if c.Output == "json" {
 		return json.NewEncoder(s.out).Encode(versionJSON{w.Context, w.ETag, w.Fence, w.Node, w.Acks})
 	}
-	fmt.Fprintf(s.out, "stored %s/%s (%d bytes%s)\n", c.Bucket, c.Key, len(value), by(w))
+	fmt.Fprintf(s.out, "stored %s/%s (%s%s)\n", c.Bucket, c.Key, counted(len(value), "byte"), by(w))
 	if replaced > 1 {
 		fmt.Fprintf(s.out, "it replaced %d concurrent values\n", replaced)
 	}
@@ -155,6 +156,15 @@ func (c *kvPut) readFailed(err error) error {
 		advice = " (--blind writes without reading)"
 	}
 	return fmt.Errorf("%w; this was the read before the write, nothing was written%s", c.named(err), advice)
+}
+
+// remark prints a write's trace, and warns if the write may have done less than it was asked to.
+func remark(stderr io.Writer, w *client.Written) {
+	trace(stderr, w.Trace)
+	if w.Degraded {
+		fmt.Fprintln(stderr, "dunlin: too few replicas answered: the change is stored, but a value or expiry that only the others hold "+
+			"may outlast it; check the key when the nodes are back")
+	}
 }
 
 // by says who took a write.
@@ -204,7 +214,8 @@ type kvRm struct {
 	target  `embed:""`
 	writing `embed:""`
 
-	IfAbsent bool `hidden:"" help:"Refused, with the reason."`
+	R        string `name:"r" placeholder:"1..N|one|local|quorum|all" help:"Replicas to hear before the delete."`
+	IfAbsent bool   `hidden:"" help:"Refused, with the reason."`
 }
 
 // Help is shown below the flags of rm.
@@ -228,11 +239,12 @@ func (c *kvRm) Run(ctx context.Context, s *streams) error {
 		return err
 	}
 	defer cancel()
+	opt.R = c.R
 	w, err := c.send(ctx, opt, func(ctx context.Context) (*client.Written, error) { return b.Delete(ctx, c.Key, opt) })
 	if err != nil {
 		return err
 	}
-	trace(s.err, w.Trace)
+	remark(s.err, w)
 	_, err = fmt.Fprintf(s.out, "deleted %s/%s%s\n", c.Bucket, c.Key, by(w))
 	return err
 }

@@ -25,13 +25,17 @@ type loadCmd struct {
 	DW          string        `name:"dw" placeholder:"0..W" help:"Of those, how many must have it on disk."`
 	Timeout     time.Duration `default:"5s" placeholder:"DURATION" help:"Time limit of one write, at most 60s."`
 	GiveUp      time.Duration `default:"2m" placeholder:"DURATION" help:"Stop when one record cannot be written for so long; resume later."`
+	Existing    string        `placeholder:"replace|keep|add" help:"For a key that holds another value: replace it, keep it, or add a sibling. Default: refuse the record; in a bucket without siblings, replace."`
 	Concurrency int           `default:"8" placeholder:"NUMBER" help:"Batches of writes under way at once, 1..1024."`
-	KeyField    string        `placeholder:"NAME" help:"The field that holds the key; alone, the whole line is the value. Default: key."`
+	KeyField    string        `placeholder:"NAME" help:"The field that holds the key, such as id or Item.id.S; alone, the whole line is the value. Default: key."`
 	ValueField  string        `placeholder:"NAME" help:"The field that holds the value. Default: value."`
+	Records     string        `placeholder:"NAME" help:"The field of a JSON object that holds the list of records, such as kvs or Items."`
+	KeyEncoding string        `placeholder:"base64" help:"Encoding of keys whose record names none."`
+	Encoding    string        `placeholder:"base64" help:"Encoding of values whose record names none."`
 	Raw         bool          `help:"The whole line is the value."`
 	Charset     string        `placeholder:"NAME" help:"Encoding of a file that is not UTF-8 or UTF-16, such as windows-1252."`
 	State       string        `type:"path" placeholder:"FILE" help:"Where progress is kept. Default: the file's name + .dunlin-load; stdin: nowhere."`
-	Restart     bool          `help:"Begin at the first record, whatever the state says."`
+	Restart     bool          `help:"Ignore the state of an earlier run."`
 	Acked       string        `type:"path" placeholder:"FILE" help:"Append a line of JSON for each acknowledged record: key, and the node that coordinated the write."`
 	JSON        bool          `name:"json" help:"Print the summary as JSON."`
 }
@@ -44,12 +48,9 @@ table with the header key,value (separated by commas, semicolons or tabs). The t
 
 The writes are spread over all --url, or over all live members.
 
-Progress is saved every second and when interrupted; the same command goes on where it stopped. A record that is
-sent again carries the same Idempotency-Key, so it has no second effect while its key remembers the first. An import
-into another cluster or bucket begins at the first record.
-
-A key that holds the record's value already is left as it is. Where a key holds another value, the new one stays
-beside it (siblings), unless the bucket says otherwise.
+Each run compares all records with their keys, and writes what is missing. So the same command finishes an import
+that was stopped, and applies a file that was edited. In a bucket with a type, it writes equal values, too.
+A write that is sent again carries the same Idempotency-Key, so it is not doubled.
 
 A record that is refused for good is reported with its line number and passed over; then the exit code is 1.`
 }
@@ -61,16 +62,21 @@ const (
 
 // summary is the last line of a load.
 type summary struct {
-	Records   int64   `json:"records"` // finished ones, earlier runs included
-	Bytes     int64   `json:"bytes"`   // of this run's values
+	Records   int64   `json:"records"` // finished ones
+	Bytes     int64   `json:"bytes"`   // of the values that were written
 	Seconds   float64 `json:"seconds"`
 	Retried   int64   `json:"retried"`
-	Failed    int64   `json:"failed"`            // of the file, earlier runs included
-	Acked     int64   `json:"acked"`             // in this run
-	Unchanged int64   `json:"unchanged"`         // in this run: the key held the value already
-	Expired   int64   `json:"expired,omitempty"` // in this run: left out
+	Failed    int64   `json:"failed"`
+	Acked     int64   `json:"acked"`
+	Unchanged int64   `json:"unchanged"`          // the key held the value already
+	Kept      int64   `json:"kept,omitempty"`     // the key holds another value instead
+	Siblings  int64   `json:"siblings,omitempty"` // the key holds other values, too
+	Expired   int64   `json:"expired,omitempty"`  // left out
 	State     string  `json:"state,omitempty"`
 }
+
+// existingChoices are the values of --existing.
+var existingChoices = map[string]bulk.Existing{"": bulk.NoSiblings, "replace": bulk.Replace, "keep": bulk.Keep, "add": bulk.AddMissing}
 
 // loader is one run of the command.
 type loader struct {
@@ -112,15 +118,18 @@ func (c *loadCmd) Run(ctx context.Context, s *streams) error {
 		err = printErr
 	}
 	_, faulty := errors.AsType[bulk.InputError](err)
-	switch failed := l.im.Progress().Failed; {
-	case faulty && c.State != "":
-		return fmt.Errorf("%w; after a change of the file, use --restart", err)
-	case err != nil && c.State != "":
+	switch p := l.im.Progress(); {
+	case err != nil && c.State != "" && !faulty:
 		return fmt.Errorf("%w; progress is saved in %s, the same command goes on", plain(err), c.State)
 	case err != nil:
 		return plain(err)
-	case failed > 0:
-		return fmt.Errorf("%d records were refused; correct them and use --restart, which skips values that are stored", failed)
+	case p.Conflicts > 0:
+		return fmt.Errorf("%d records were refused, %d of them because their keys hold other values; "+
+			"give --existing replace, --existing keep, or --existing add for siblings", p.Failed, p.Conflicts)
+	case p.Failed > 0 && p.Unread == p.Failed:
+		return fmt.Errorf("%d records were refused, because a member is down; start it, and import the file again", p.Failed)
+	case p.Failed > 0:
+		return fmt.Errorf("%d records were refused; correct them and import the file again", p.Failed)
 	}
 	return nil
 }
@@ -136,7 +145,7 @@ func (l *loader) connect(ctx context.Context) (*client.Client, string, error) {
 func (l *loader) position() position {
 	p := l.im.Progress()
 	rate := float64(p.Acked) / max(time.Since(l.begun).Seconds(), 1e-3)
-	return position{p.Offset, l.size, fmt.Sprintf("%d acknowledged, %.0f/s, %d retried, %d failed", p.Acked, rate, l.retried.Load(), p.Failed)}
+	return position{p.Done, l.size, fmt.Sprintf("%d acknowledged, %.0f/s, %d retried, %d failed", p.Acked, rate, l.retried.Load(), p.Failed)}
 }
 
 // openFile opens the input. A pipe is read like stdin: its size is unknown, and it has no state file by default.
@@ -144,6 +153,9 @@ func (l *loader) openFile() (*os.File, error) {
 	info, err := os.Stat(l.cmd.File)
 	switch {
 	case err != nil:
+		if first, statErr := os.Stat(l.cmd.Bucket); statErr == nil && first.Mode().IsRegular() {
+			return nil, fmt.Errorf("%w; the bucket comes first: dunlin import BUCKET FILE", err)
+		}
 		return nil, err
 	case info.IsDir():
 		return nil, fmt.Errorf("%s is a directory; name a file in it", l.cmd.File)
@@ -156,10 +168,13 @@ func (l *loader) openFile() (*os.File, error) {
 func (l *loader) options(input io.Reader, cluster string) bulk.ImportOptions {
 	c := l.cmd
 	return bulk.ImportOptions{
-		Source: bulk.Source{Name: c.File, KeyField: c.KeyField, ValueField: c.ValueField, Raw: c.Raw, Charset: c.Charset},
-		Input:  input, Size: l.size, Cluster: cluster, Bucket: c.Bucket, State: c.State, Restart: c.Restart, Acked: c.Acked,
+		Source: bulk.Source{
+			Name: c.File, KeyField: c.KeyField, ValueField: c.ValueField, Raw: c.Raw, Charset: c.Charset,
+			Records: c.Records, KeyEncoding: c.KeyEncoding, Encoding: c.Encoding,
+		},
+		Input: input, Cluster: cluster, Bucket: c.Bucket, State: c.State, Restart: c.Restart, Acked: c.Acked,
 		Writer: bulk.WriterOptions{
-			W: c.W, DW: c.DW, Timeout: c.Timeout, GiveUp: c.GiveUp, Concurrency: c.Concurrency,
+			Existing: existingChoices[c.Existing], W: c.W, DW: c.DW, Timeout: c.Timeout, GiveUp: c.GiveUp, Concurrency: c.Concurrency,
 			OnRetry: func(error) { l.retried.Add(1) },
 		},
 		Note: func(text string) { fmt.Fprintln(l.notes, "note: "+text) },
@@ -173,15 +188,10 @@ func (l *loader) options(input io.Reader, cluster string) bulk.ImportOptions {
 	}
 }
 
-// run writes the records that earlier runs have left, and shows the progress.
+// run writes the records, and shows the progress.
 func (l *loader) run(ctx context.Context, cluster *client.Client) error {
-	before := l.im.Progress()
-	if l.im.Complete() {
-		fmt.Fprintf(l.s.err, "%s is loaded completely already (%d records); --restart loads it again\n", l.cmd.File, before.Records)
-		return nil
-	}
-	if at := l.im.ResumesAfter(); at != "" {
-		fmt.Fprintf(l.s.err, "going on behind %s\n", at)
+	if l.im.Resumes() {
+		fmt.Fprintln(l.s.err, "going on with an import that was stopped; its records are compared with their keys first")
 	}
 	notes, end := showProgress(l.s.err, l.position)
 	defer end()
@@ -206,9 +216,20 @@ func (c *loadCmd) check() (err error) {
 		return fmt.Errorf("--concurrency: %d is out of range; use 1..%d", c.Concurrency, maxConcurrency)
 	}
 	if c.Raw && c.ValueField != "" {
-		return errors.New("--raw and --value-field exclude each other")
+		return errors.New("--raw and --value-field exclude each other; give one of them")
 	}
 	c.Raw = c.Raw || c.KeyField != "" && c.ValueField == ""
+	if c.Raw && c.Encoding != "" {
+		return errors.New("--encoding is for a value in a field of its own; name that field with --value-field")
+	}
+	for flag, given := range map[string]string{"--key-encoding": c.KeyEncoding, "--encoding": c.Encoding} {
+		if given != "" && given != "base64" {
+			return fmt.Errorf("%s: %q is unknown; use base64. --charset names the encoding of the file", flag, given)
+		}
+	}
+	if _, ok := existingChoices[c.Existing]; !ok {
+		return fmt.Errorf("--existing: %q is unknown; use replace, keep or add", c.Existing)
+	}
 	c.KeyField, c.ValueField = cmp.Or(c.KeyField, "key"), cmp.Or(c.ValueField, "value")
 	if c.File != "-" {
 		c.File, err = filepath.Abs(c.File)
@@ -221,7 +242,15 @@ func (l *loader) report() error {
 	p := l.im.Progress()
 	sum := summary{
 		Records: p.Records, Bytes: p.Bytes, Seconds: time.Since(l.begun).Seconds(), Retried: l.retried.Load(),
-		Failed: p.Failed, Acked: p.Acked, Unchanged: p.Unchanged, Expired: p.Expired, State: l.cmd.State,
+		Failed: p.Failed, Acked: p.Acked, Unchanged: p.Unchanged, Kept: p.Kept, Siblings: p.Siblings, Expired: p.Expired, State: l.cmd.State,
+	}
+	if p.Siblings > 0 {
+		advice := "; --existing replace removes the values that the file lacks"
+		if l.cmd.Existing == "replace" {
+			advice = ""
+		}
+		fmt.Fprintf(l.s.err, "note: %d records share their key with other values (siblings), such as key %s%s\n",
+			p.Siblings, listed(p.SiblingKey), advice)
 	}
 	if l.cmd.JSON {
 		return json.NewEncoder(l.s.out).Encode(sum)
@@ -229,6 +258,9 @@ func (l *loader) report() error {
 	there := ""
 	if sum.Unchanged > 0 {
 		there = fmt.Sprintf(", %d were there already", sum.Unchanged)
+	}
+	if sum.Kept > 0 {
+		there += fmt.Sprintf(", %d keys kept another value", sum.Kept)
 	}
 	if sum.Expired > 0 {
 		there += fmt.Sprintf(", %d had expired", sum.Expired)

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // loadFile writes n records and returns the file's path.
@@ -45,20 +46,20 @@ func interruptedLoad(t *testing.T, sig syscall.Signal) (first, second *process, 
 	path = loadFile(t, 1500)
 	args := []string{"load", path, "--bucket", "b", "--url", server.URL, "--concurrency", "1", "--acked", path + ".acked"}
 	first = launch(t, nil, args...)
-	eventually(t, "300 writes", func() bool {
+	poll.Eventually(t, patience, "300 writes", func() bool {
 		fake.mu.Lock()
 		defer fake.mu.Unlock()
 		return fake.writes > 300
 	})
 	if sig == syscall.SIGKILL { // what is to survive must have been saved
-		eventually(t, "a saved state", func() bool {
+		poll.Eventually(t, patience, "a saved state", func() bool {
 			var st struct{ Through int }
 			return json.Unmarshal([]byte(readFile(t, path+".dunlin-load")), &st) == nil && st.Through > 0
 		})
 	}
 	_ = first.Process.Signal(sig)
 	if sig != syscall.SIGKILL {
-		eventually(t, "the interrupt", func() bool { return strings.Contains(first.output(), "interrupted, waiting") })
+		poll.Eventually(t, patience, "the interrupt", func() bool { return strings.Contains(first.output(), "interrupted, waiting") })
 		close(fake.stall)
 	}
 	<-first.done
@@ -76,7 +77,7 @@ func TestLoadGoesOnAfterAnInterrupt(t *testing.T) {
 	if out := first.output(); !strings.Contains(out, "interrupted; progress is saved in "+path+".dunlin-load, the same command goes on") {
 		t.Errorf("the first says: %s", out)
 	}
-	if !strings.Contains(second.output(), "going on behind line") {
+	if !strings.Contains(second.output(), "going on with an import") {
 		t.Errorf("the second says: %s", second.output())
 	}
 	if fake.writes != 1500 {
@@ -87,7 +88,7 @@ func TestLoadGoesOnAfterAnInterrupt(t *testing.T) {
 
 func TestLoadGoesOnAfterAKill(t *testing.T) {
 	_, second, fake, path := interruptedLoad(t, syscall.SIGKILL)
-	if !strings.Contains(second.output(), "going on behind line") {
+	if !strings.Contains(second.output(), "going on with an import") {
 		t.Errorf("the second says: %s", second.output())
 	}
 	checkLoaded(t, fake, path, 1500)
@@ -105,22 +106,6 @@ func checkLoaded(t *testing.T, fake *fakeCluster, path string, n int) {
 		if !strings.Contains(acked, `{"key":"`+key+`","node":"fake"`) {
 			t.Errorf("%s is not in the list of acknowledged keys", key)
 		}
-	}
-}
-
-func TestLoadNoticesAChangedFile(t *testing.T) {
-	_, _, fake, path := interruptedLoad(t, syscall.SIGINT)
-	server := httptest.NewServer(fake)
-	defer server.Close()
-	text := readFile(t, path)
-	changed := strings.Replace(text, "v7", "x7", 1) // of the same size
-	if err := os.WriteFile(path, []byte(changed), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	p := launch(t, nil, "load", path, "--bucket", "b", "--url", server.URL)
-	p.exits(t, 1)
-	if !strings.Contains(p.output(), "the file has changed since the load began; use --restart") {
-		t.Errorf("it says: %s", p.output())
 	}
 }
 
@@ -218,4 +203,16 @@ func TestLoadKnowsTheClusterOfAUser(t *testing.T) {
 		c.Close()
 		node.Close()
 	}
+}
+
+func TestLoadWithTheFileBeforeTheBucket(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const advice = "the bucket comes first"
+	if out := expectRun(t, 1, "no such file", "import", "shop.jsonl", "shop"); strings.Contains(out, advice) {
+		t.Errorf("neither argument is a file: %s", out)
+	}
+	if err := os.WriteFile("shop.jsonl", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	expectRun(t, 1, advice, "import", "shop.jsonl", "shop")
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/testnode"
 )
 
@@ -254,7 +255,7 @@ func (t lockTest) once() {
 		machines = append(machines, t.start(yearly+"-E 9", "once", "echo holds; read code; exit $code"))
 	}
 	var winner *process
-	eventually(t.T, "a run", func() bool {
+	poll.Eventually(t.T, patience, "a run", func() bool {
 		for _, p := range machines {
 			if p.output() != "" {
 				winner = p

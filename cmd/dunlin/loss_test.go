@@ -18,6 +18,10 @@ func TestShowLoss(t *testing.T) {
 			t.Errorf("%q is missing in:\n%s", want, out.String())
 		}
 	}
+	out.Reset()
+	if showLoss(&out, client.Plan{}); strings.Contains(out.String(), "LOST") || strings.Contains(out.String(), "AT RISK") {
+		t.Errorf("nothing is lost:\n%s", out.String())
+	}
 	if got := ranges(nil); got != "none" {
 		t.Error(got)
 	}

@@ -21,12 +21,12 @@ import (
 type changeFlags struct {
 	nodes  `embed:""`
 	Yes    bool `short:"y" help:"Do it without asking."`
-	NoWait bool `help:"Do not wait until the change is through."`
+	NoWait bool `help:"Do not wait until the change has finished."`
 }
 
 type leaveCmd struct {
 	changeFlags `embed:""`
-	Node        string `arg:"" help:"Name of the member that goes. It hands over what it holds first."`
+	Node        string `arg:"" help:"Name of the member that leaves. It hands over its data first."`
 }
 
 type removeCmd struct {
@@ -54,7 +54,7 @@ type cancelCmd struct {
 type planCmd struct {
 	nodes  `embed:""`
 	Action string  `arg:"" enum:"join,leave,remove,replace,update,cancel,bucket,add-region,drop-region" help:"join, leave, remove, replace, update, cancel, bucket, add-region or drop-region."`
-	Node   string  `arg:"" optional:"" name:"name" help:"Name of the node, bucket or region that it is about. For remove, several with commas between."`
+	Node   string  `arg:"" optional:"" name:"name" help:"Name of the node, bucket or region to change. For remove, separate several names with commas."`
 	Weight int     `placeholder:"NUMBER" help:"For join and update."`
 	Zone   *string `placeholder:"ZONE" help:"For join and update."`
 	Region string  `placeholder:"REGION" help:"For join."`
@@ -205,15 +205,22 @@ func showShares(w io.Writer, shares []client.PlanShare) error {
 
 // showLoss prints what a forced removal loses, all of it.
 func showLoss(w io.Writer, p client.Plan) {
-	fmt.Fprintf(w, "\nLOST: of %d partitions nothing is left: %s\n", len(p.Lost), ranges(p.Lost))
+	if len(p.Lost) == 0 {
+		fmt.Fprintln(w, "\nEvery partition keeps a replica.")
+	} else {
+		fmt.Fprintf(w, "\nLOST: of %d partitions nothing is left: %s\n", len(p.Lost), ranges(p.Lost))
+	}
 	var some []int
 	for _, q := range p.AtRisk {
 		if !slices.Contains(p.Lost, q) {
 			some = append(some, q)
 		}
 	}
-	fmt.Fprintf(w, "AT RISK: of %d more partitions fewer replicas are left than a quorum; what only the lost ones acknowledged is lost: %s\n", len(some), ranges(some))
-	fmt.Fprintln(w, "A node that was given up is refused when it comes back, until its directory is empty. Go on only if all of them are stopped for good.")
+	if len(some) > 0 {
+		fmt.Fprintf(w, "AT RISK: of %d more partitions fewer replicas are left than a quorum; "+
+			"what only the lost ones acknowledged is lost: %s\n", len(some), ranges(some))
+	}
+	fmt.Fprintln(w, "A removed node can come back only with an empty directory. Go on only if all of them are stopped for good.")
 }
 
 // ranges lists all of some ascending numbers: 1-3, 7.
@@ -269,7 +276,7 @@ func awaitChange(ctx context.Context, s *streams, cluster *client.Client, epoch 
 		case err != nil && ctx.Err() == nil:
 			return plain(err)
 		case ctx.Err() != nil:
-			return errors.New("not waited for; the change goes on, see dunlin status --watch")
+			return errors.New("the change continues in the background; see dunlin status --watch")
 		case t.Epoch >= epoch && !t.Changing:
 			fmt.Fprintf(s.out, "done: epoch %d\n", t.Epoch)
 			return nil
@@ -279,7 +286,7 @@ func awaitChange(ctx context.Context, s *streams, cluster *client.Client, epoch 
 			last = line
 		}
 		if err := waiting.Change(ctx, cluster, t); err != nil {
-			return fmt.Errorf("epoch %d is not through: %w; it goes on when the member is back, or after dunlin remove; see dunlin status --watch", t.Epoch, err)
+			return fmt.Errorf("the change to epoch %d has not finished: %w; it continues when the member is back, or after dunlin remove; see dunlin status --watch", t.Epoch, err)
 		}
 		select {
 		case <-time.After(changePause):

@@ -30,9 +30,9 @@ func limitMemory(log *slog.Logger) {
 	case errors.Is(err, memlimit.ErrCgroupsNotSupported), errors.Is(err, memlimit.ErrNoCgroup):
 		// This is no container.
 	case err != nil:
-		log.Warn("cannot tell how much memory there is; set GOMEMLIMIT if it is little", "op", "memory", "err", err)
+		log.Warn("cannot find the limit of memory, so the node may exceed it; set GOMEMLIMIT", "op", "memory", "err", err)
 	case limit != math.MaxInt64:
-		log.Info("the collector keeps memory below a limit", "op", "memory", "bytes", limit)
+		log.Info("set the garbage collector's memory limit", "op", "memory", "bytes", limit)
 	}
 }
 

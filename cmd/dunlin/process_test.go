@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // patience is how long a test waits for what must come.
@@ -63,25 +65,10 @@ func launch(t *testing.T, env []string, args ...string) *process {
 	return p
 }
 
-// eventually waits until ok says so.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.After(patience)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("waited too long for %s", what)
-		}
-	}
-}
-
 // says waits for a text in the output.
 func (p *process) says(t *testing.T, text string) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("%q", text), func() bool {
+	poll.Eventually(t, patience, fmt.Sprintf("%q", text), func() bool {
 		select {
 		case <-p.done:
 			if !strings.Contains(p.output(), text) {

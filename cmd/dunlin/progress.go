@@ -13,6 +13,7 @@ import (
 const (
 	barPause  = 200 * time.Millisecond
 	linePause = 5 * time.Second
+	stallTime = 4 * time.Second // below linePause, so that two lines in a row show a stall
 
 	leastColumns = 40 // of a terminal that a bar is drawn on
 )
@@ -23,18 +24,38 @@ type position struct {
 	text        string
 }
 
+// estimate predicts the end of some work from its rate so far. It is not safe for concurrent use.
+type estimate struct {
+	begun, moved time.Time // moved is when line first saw last
+	from, last   int64
+}
+
+func newEstimate(done int64) *estimate {
+	now := time.Now()
+	return &estimate{begun: now, moved: now, from: done, last: done}
+}
+
+// line describes p. While the work is stalled, it says so and predicts nothing.
+func (e *estimate) line(p position) string {
+	if p.done != e.last {
+		e.last, e.moved = p.done, time.Now()
+	}
+	if p.total <= 0 || p.done <= e.from {
+		return p.text
+	}
+	done := min(p.done, p.total)
+	text := fmt.Sprintf("%s, %d%%", p.text, 100*done/p.total)
+	if idle := time.Since(e.moved); idle >= stallTime {
+		return fmt.Sprintf("%s, no progress for %s", text, idle.Round(time.Second))
+	}
+	left := time.Duration(float64(time.Since(e.begun)) * float64(p.total-done) / float64(p.done-e.from))
+	return fmt.Sprintf("%s, %s left", text, left.Round(time.Second))
+}
+
 // showProgress shows the position until end is called: as a bar on a terminal, and otherwise as a line every few seconds.
 // Meanwhile, messages go to notes.
 func showProgress(w io.Writer, now func() position) (notes io.Writer, end func()) {
-	begun, from := time.Now(), now().done
-	line := func(p position) string {
-		if p.total <= 0 || p.done <= from {
-			return p.text
-		}
-		done := min(p.done, p.total)
-		left := time.Duration(float64(time.Since(begun)) * float64(p.total-done) / float64(p.done-from))
-		return fmt.Sprintf("%s, %d%%, %s left", p.text, 100*done/p.total, left.Round(time.Second))
-	}
+	line := newEstimate(now().done).line
 	if n, _ := columns(w); n < leastColumns {
 		return w, every(linePause, func() { fmt.Fprintln(w, line(now())) })
 	}

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"syscall"
 	"testing"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // A node goes on when the program that reads its log has ended, and when its terminal hangs up.
@@ -42,11 +44,11 @@ func TestServeOutlivesItsLogAndItsTerminal(t *testing.T) {
 		}
 		return err == nil
 	}
-	eventually(t, "the node without a log to answer", answers)
+	poll.Eventually(t, patience, "the node without a log to answer", answers)
 	if err := node.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the node without a terminal to answer", answers)
+	poll.Eventually(t, patience, "the node without a terminal to answer", answers)
 	if err := node.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}

@@ -44,7 +44,7 @@ func openSession(ctx context.Context, path string) (*sessionFile, error) {
 	text, err := io.ReadAll(io.LimitReader(f, maxSessionFile+1))
 	items := strings.TrimPrefix(string(text), "\ufeff")
 	if err == nil && (len(text) > maxSessionFile || slices.ContainsFunc(strings.Fields(items), isNoSessionItem)) {
-		err = fmt.Errorf("%s holds something else than a session, and would be overwritten; name a new file", path)
+		err = fmt.Errorf("%s is not a session file, and would be overwritten; name a new file", path)
 	}
 	if err != nil {
 		_ = f.Close()

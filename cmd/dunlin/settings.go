@@ -41,7 +41,7 @@ func (c *serveCmd) Run(ctx context.Context, s *streams) error {
 	log := logger(c.Settings, s.err)
 	err := c.lines.locate(c.run(ctx, s, log, runNode))
 	if err != nil && c.Settings.LogFormat == "json" { // a line like the others, for programs that read the log
-		log.Error("this node ends", "node", c.Settings.Name, "err", err)
+		log.Error("the node exits because of an error; mend the cause in err, and start it again", "node", c.Settings.Name, "err", err)
 		return &exitCode{code: 1}
 	}
 	return err
@@ -60,12 +60,13 @@ func (c *serveCmd) run(ctx context.Context, s *streams, log *slog.Logger, start 
 	slog.SetLogLoggerLevel(slog.LevelWarn)
 	limitMemory(own)
 	cfg.Cache = config.Cache{Bytes: cfg.Cache.Of(memory())}
-	own.Info("records used lately are kept in memory", "op", "memory", "bytes", int64(cfg.Cache.Bytes))
+	own.Info("set the size of the record cache", "op", "memory", "bytes", int64(cfg.Cache.Bytes))
 	for _, name := range strangeVariables(os.Environ()) {
-		own.Warn("environment variable is no setting; see dunlin serve --help", "variable", name)
+		own.Warn("an environment variable is no setting, and is ignored; see dunlin serve --help", "variable", name)
 	}
 	for _, flag := range cfg.PaddedSecrets() {
-		own.Warn("a space, line end or byte-order mark at the edge of the secret is part of it; all nodes need the same bytes", "setting", flag)
+		own.Warn("a space, line end or byte-order mark at the edge of the secret is part of it; give all nodes the same bytes",
+			"setting", flag)
 	}
 	if c.StopWithStdin {
 		var cancel context.CancelFunc

@@ -142,7 +142,7 @@ func (l spreader) urls(ctx context.Context) ([]string, error) {
 		}
 		asking.Go(func() {
 			// A member's address may be of a network that this machine is not in.
-			if u := m.BaseURL(); m.Alive && u != "" && l.mayTell(u) && l.answersAt(ctx, u) {
+			if u := m.BaseURL(); m.Alive && u != "" && l.mayTell(u) && l.admittedAt(ctx, u) {
 				urls[i] = u
 			}
 		})
@@ -152,4 +152,19 @@ func (l spreader) urls(ctx context.Context) ([]string, error) {
 		urls = first.Endpoints()
 	}
 	return urls, nil
+}
+
+// admittedAt reports whether the member at u answers, and does not ask for credentials. The operator's credential is not sent to
+// another machine by plain HTTP, so a command that relies on it must leave such members out.
+func (l spreader) admittedAt(ctx context.Context, u string) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	c, err := l.member(u, client.Options{Tries: 1})
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	_, err = c.Members(ctx)
+	refused, answered := errors.AsType[*client.Problem](err)
+	return err == nil || answered && refused.Status != http.StatusUnauthorized
 }

@@ -15,7 +15,7 @@ import (
 type stalenessCmd struct {
 	nodes  `embed:""`
 	N      int    `placeholder:"NUMBER" help:"Replicas of a key; the cluster's n if it is left out."`
-	Reader string `enum:"any,zone,node" default:"any" placeholder:"any|zone|node" help:"Where those who read come to: to any node, to one in the zone of the node that they wrote to, or to the same node."`
+	Reader string `enum:"any,zone,node" default:"any" placeholder:"any|zone|node" help:"Which node a client reads from: any node, one in the zone of the node that it wrote to, or that same node."`
 	Output string `enum:"table,json" default:"table" short:"o" placeholder:"table|json" help:"How to print."`
 }
 
@@ -62,7 +62,7 @@ func printStaleness(out io.Writer, doc client.Staleness) error {
 		fmt.Fprintf(out, "reads checked: %d; stale: %d, by the prediction %s\n", x.Reads, x.Stale, digits(x.Expected))
 	}
 	if len(doc.Behind) > 0 {
-		fmt.Fprintf(out, "not predicted: %s came back lately and may miss more\n", strings.Join(doc.Behind, ", "))
+		fmt.Fprintf(out, "not predicted: %s came back recently and may miss more writes\n", strings.Join(doc.Behind, ", "))
 	}
 	if len(doc.Unheard) > 0 {
 		fmt.Fprintf(out, "without the writes of %s, which did not answer\n", strings.Join(doc.Unheard, ", "))

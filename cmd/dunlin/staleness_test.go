@@ -29,7 +29,7 @@ func TestStalenessIsPrinted(t *testing.T) {
 		"1  2  0.02 ms  1.3 ms   saw the write in each case\n",
 		"2  2  0.18 ms  1.3 ms   always sees the write\n",
 		"reads checked: 100; stale: 3, by the prediction 4.4\n",
-		"not predicted: n2 came back lately", "without the writes of n3",
+		"not predicted: n2 came back recently", "without the writes of n3",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in:\n%s", want, &out)

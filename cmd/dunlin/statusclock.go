@@ -49,12 +49,15 @@ func (st clusterStatus) wrongClocks() (out []told) {
 	return out
 }
 
-// aheadOrBehind rounds to one unit, so that status --watch does not print each jitter of the measurement.
 func aheadOrBehind(seconds float64) string {
-	way := "ahead of"
 	if seconds < 0 {
-		way, seconds = "behind", -seconds
+		return roughly(-seconds) + " behind"
 	}
+	return roughly(seconds) + " ahead of"
+}
+
+// roughly rounds to one unit, so that status --watch does not print each jitter of a measurement.
+func roughly(seconds float64) string {
 	unit, size := "s", 1.0
 	switch {
 	case seconds >= 2*86400:
@@ -64,5 +67,5 @@ func aheadOrBehind(seconds float64) string {
 	case seconds >= 2*60:
 		unit, size = "min", 60
 	}
-	return fmt.Sprintf("%.0f %s %s", seconds/size, unit, way)
+	return fmt.Sprintf("%.0f %s", seconds/size, unit)
 }

@@ -21,8 +21,8 @@ type tortureCmd struct {
 	Time       time.Duration `placeholder:"DURATION" help:"How long the faults last. Default: 60s, unless --kills is given."`
 	Kills      int           `placeholder:"NUMBER" help:"End the faults after so many kills."`
 	Nodes      int           `default:"5" placeholder:"3..9" help:"How many nodes."`
-	Durability string        `default:"fsync" placeholder:"fsync|os" help:"Of the nodes. What was acknowledged must outlive a kill with both."`
-	Network    string        `default:"auto" placeholder:"auto|yes|no" help:"Faults of the network: needs Linux, root, ip and nft. auto: where that is so."`
+	Durability string        `default:"fsync" placeholder:"fsync|os" help:"Durability of the nodes. With either value, acknowledged writes must survive a kill."`
+	Network    string        `default:"auto" placeholder:"auto|yes|no" help:"Inject network faults, which needs Linux, root, ip and nft. auto: if these are available."`
 	Clients    int           `default:"16" placeholder:"NUMBER" help:"Clients at work, 1..256."`
 	Seed       *uint64       `placeholder:"NUMBER" help:"The same seed makes the same choices, not at the same instants. Default: a new one."`
 	Dir        string        `type:"path" placeholder:"DIR" help:"Make the run's own directory, for data and logs, in DIR. Default: where the system keeps temporary files."`

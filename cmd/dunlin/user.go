@@ -16,7 +16,7 @@ import (
 
 type userCmd struct {
 	Add    userAdd    `cmd:"" help:"Make a user, and print its first token."`
-	Set    userSet    `cmd:"" help:"Give a user other rights instead of those before."`
+	Set    userSet    `cmd:"" help:"Replace the rights of a user."`
 	Token  userToken  `cmd:"" help:"Print one more token for a user."`
 	Revoke userRevoke `cmd:"" help:"Revoke a token, or all tokens of a user."`
 	Rm     userRm     `cmd:"" help:"Delete a user, and revoke its tokens."`
@@ -25,7 +25,7 @@ type userCmd struct {
 
 // rightsFlags are the rights of a user.
 type rightsFlags struct {
-	Read   []string `placeholder:"BUCKETS" help:"Buckets whose keys the user may read, and beginnings of names with a star: catalogue,cart-*"`
+	Read   []string `placeholder:"BUCKETS" help:"Buckets whose keys the user may read. A star ends a prefix: catalogue,cart-*"`
 	Write  []string `placeholder:"BUCKETS" help:"Buckets whose keys the user may write, too."`
 	Manage []string `placeholder:"BUCKETS" help:"Buckets whose properties the user may change, too."`
 	Admin  bool     `help:"Everything: all buckets, members and users."`
@@ -49,7 +49,7 @@ func trimmed(list []string) (out []string) {
 
 // lifeFlag is the life of a token.
 type lifeFlag struct {
-	Expires time.Duration `placeholder:"DURATION" help:"How long the token is good, e.g. 24h. Default: until it is revoked."`
+	Expires time.Duration `placeholder:"DURATION" help:"How long the token is valid, e.g. 24h. Default: until it is revoked."`
 }
 
 // Validate is called by the parser, so that user add makes no user whose token is then refused.
@@ -136,7 +136,7 @@ func (c *userSet) Run(ctx context.Context, s *streams) error {
 			return errors.New("there is no such user; dunlin user add makes it")
 		}
 		h, err := cluster.SetUser(ctx, c.user(c.Name))
-		return showHolders(s.out, h, err, "goes by the rights of before")
+		return showHolders(s.out, h, err, "keeps the old rights")
 	})
 }
 
@@ -163,7 +163,7 @@ func (c *userRevoke) Run(ctx context.Context, s *streams) error {
 	}
 	return c.with(ctx, func(ctx context.Context, cluster *client.Client) error {
 		h, err := cluster.Revoke(ctx, c.Name, id)
-		return showHolders(s.out, h, err, "takes what was revoked")
+		return showHolders(s.out, h, err, "still accepts the revoked token")
 	})
 }
 
@@ -171,7 +171,7 @@ func (c *userRevoke) Run(ctx context.Context, s *streams) error {
 func (c *userRm) Run(ctx context.Context, s *streams) error {
 	return c.with(ctx, func(ctx context.Context, cluster *client.Client) error {
 		h, err := cluster.DeleteUser(ctx, c.Name)
-		return showHolders(s.out, h, err, "takes the tokens of the user")
+		return showHolders(s.out, h, err, "still accepts the user's tokens")
 	})
 }
 

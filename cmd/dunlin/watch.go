@@ -258,7 +258,7 @@ func (st clusterStatus) news() []told {
 	}
 	alive, members := st.count()
 	out := []told{{"members", fmt.Sprintf("%d of %d alive: %s", alive, members, strings.Join(states, ", ")), ""}}
-	return slices.Concat(out, dead, st.replication(), st.notReady(), st.wrongClocks(), st.laggingRegions())
+	return slices.Concat(out, dead, st.replication(), st.notReady(), st.wrongClocks(), st.laggingRegions(), st.lastBackup())
 }
 
 // moving are lines about the change of members that is under way and what each member does for it.

@@ -15,6 +15,7 @@ import (
 	"github.com/vbauerster/cupwriter"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // moving is a node that answers what a member does while members come and go.
@@ -67,21 +68,14 @@ func (o *text) String() string {
 // await waits until everything was printed.
 func (o *text) await(t *testing.T, wants ...string) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); ; {
-		missing := ""
+	poll.Eventually(t, 20*time.Second, "everything is printed", func() error {
 		for _, want := range wants {
 			if !strings.Contains(o.String(), want) {
-				missing = want
+				return fmt.Errorf("%q is not in\n%s", want, o)
 			}
 		}
-		if missing == "" {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%q is not in\n%s", missing, o)
-		}
-		<-time.After(10 * time.Millisecond)
-	}
+		return nil
+	})
 }
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/dunlindb/dunlin/internal/spread/testnet"
+	"github.com/dunlindb/dunlin/internal/proof/testnet"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )

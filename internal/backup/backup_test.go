@@ -155,7 +155,10 @@ func TestAnInterruptedBackupIsContinuedAndRestored(t *testing.T) {
 		opt := saveOptions()
 		_, err := Save(t.Context(), from, failing{store, 5}, opt)
 		wantError(t, err, "the disk is full")
-		_, err = open()
+		unfinished, err := open()
+		if err == nil {
+			_, err = Verify(t.Context(), unfinished)
+		}
 		wantError(t, err, "unfinished")
 		opt.Cluster = "other"
 		_, err = Save(t.Context(), from, store, opt)
@@ -163,7 +166,7 @@ func TestAnInterruptedBackupIsContinuedAndRestored(t *testing.T) {
 
 		var notes []string
 		opt.Cluster, opt.Observer = "c", observe(&notes)
-		if info := must(Save(t.Context(), from, store, opt)); info.Keys != 43 || len(notes) != 1 || !strings.HasPrefix(notes[0], "continuing") {
+		if info := must(Save(t.Context(), from, store, opt)); info.Keys != 43 || len(notes) != 2 || !strings.HasPrefix(notes[1], "continuing") {
 			t.Errorf("%d keys, %q", info.Keys, notes)
 		}
 		to := testnode.Start(t)
@@ -186,7 +189,7 @@ func TestABackupReplacesOnlyABackup(t *testing.T) {
 		f := must(CreateFile(path))
 		_, err := CreateFile(path)
 		wantError(t, err, "another backup is writing")
-		_, _ = Save(t.Context(), c, failing{f, 3}, SaveOptions{Cluster: "other", Observer: observe(new([]string))})
+		_, _ = Save(t.Context(), c, failing{f, 3}, SaveOptions{Cluster: "other", Force: true, Observer: observe(new([]string))})
 		opt := saveOptions()
 		opt.Restart, opt.Buckets, opt.Prefix = true, []string{"people"}, "user/1"
 		if info := must(Save(t.Context(), c, f, opt)); info.Keys != 10 || len(info.Buckets) != 1 || f.Close() != nil {

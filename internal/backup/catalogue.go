@@ -8,25 +8,39 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/stuck"
 )
+
+// Catalogue says what a backup holds.
+type Catalogue struct {
+	Format   int           `json:"dunlin_backup"`
+	Cluster  string        `json:"cluster"`
+	Region   string        `json:"region,omitempty"` // the region that was read, if the cluster has several and the backup did not hear all
+	Begun    time.Time     `json:"begun"`
+	Prefix   []byte        `json:"prefix,omitempty"`
+	Chosen   []string      `json:"chosen,omitempty"` // the buckets that were asked for; none: all
+	Rights   Rights        `json:"rights,omitempty"`
+	Minority bool          `json:"minority,omitempty"` // a bucket was read from less than a majority of its replicas
+	Buckets  []Bucket      `json:"buckets"`            // sorted by name
+	Users    []client.User `json:"users,omitempty"`
+}
+
+// Bucket is a bucket with the properties that differ from the defaults of its cluster.
+type Bucket struct {
+	Name       string            `json:"name"`
+	Properties client.Properties `json:"properties"`
+}
 
 // catalogue reads the buckets with their properties, and the users.
 func (s *saver) catalogue(ctx context.Context) (Catalogue, error) {
 	cat := Catalogue{Format: format, Cluster: s.Cluster, Region: s.region, Begun: time.Now().UTC(), Prefix: []byte(s.Prefix), Chosen: s.Buckets, Buckets: []Bucket{}}
-	listed, missing, err := s.client.BucketProperties(ctx)
-	// If all chosen buckets are listed, the others do not matter. The listing of a bucket's keys checks its own quorum.
-	allFound := len(s.Buckets) > 0 && !slices.ContainsFunc(s.Buckets, func(name string) bool { return listed[name] == nil })
-	switch {
-	case err != nil:
-		return cat, fmt.Errorf("listing the buckets: %w", err)
-	case len(missing) > 0 && !allFound:
-		return cat, fmt.Errorf("%s did not answer, so buckets or keys may be missing; start them, or remove them if they are lost; "+
-			"--bucket still saves a bucket that has a quorum", strings.Join(missing, ", "))
+	listed, err := s.listBuckets(ctx)
+	if err != nil {
+		return cat, err
 	}
 	for _, name := range s.Buckets {
 		if listed[name] == nil {
@@ -35,20 +49,77 @@ func (s *saver) catalogue(ctx context.Context) (Catalogue, error) {
 	}
 	defaults, err := s.client.Bucket(rand.Text()).Properties(ctx) // no such bucket exists
 	if status(err) == http.StatusForbidden {
+		if len(s.Buckets) == 0 {
+			cat.Rights = someBuckets
+		}
 		defaults, err = client.Properties{"r": s.majority, "w": s.majority, "conflict": "siblings"}, nil
 	}
 	if err != nil {
 		return cat, fmt.Errorf("reading the default properties: %w", err)
 	}
+	regions, err := s.regions(ctx)
+	if err != nil {
+		return cat, err
+	}
 	for _, name := range slices.Sorted(maps.Keys(listed)) {
 		if len(s.Buckets) == 0 || slices.Contains(s.Buckets, name) {
 			cat.Buckets = append(cat.Buckets, Bucket{name, differing(listed[name], defaults)})
+			cat.Minority = cat.Minority || isMinority(s.R, listed[name], regions)
 		}
 	}
-	if len(s.Buckets) == 0 {
-		cat.Users, err = s.users(ctx)
+	switch {
+	case cat.Rights == someBuckets && len(cat.Buckets) > 0: // such a token learns the cluster's id only through a bucket
+		if id, err := s.client.Bucket(cat.Buckets[0].Name).ClusterID(ctx); err == nil {
+			cat.Cluster = id
+		}
+	case cat.Rights == allRights && len(s.Buckets) == 0:
+		cat.Users, cat.Rights, err = s.users(ctx)
 	}
 	return cat, err
+}
+
+// isMinority reports whether a read with r can miss a write that a majority of the bucket's replicas has. Each region has n.
+func isMinority(r string, bucket client.Properties, regions int) bool {
+	heard, err := strconv.Atoi(strings.Replace(strings.ToLower(r), "one", "1", 1))
+	n, _ := strconv.Atoi(fmt.Sprint(bucket["n"]))
+	return err == nil && heard <= n*regions/2 && bucket["consistency"] != "strong"
+}
+
+// listBuckets returns the properties of the buckets. While a silent member may hide a bucket, it asks again, for up to Patience.
+func (s *saver) listBuckets(ctx context.Context) (map[string]client.Properties, error) {
+	for end := time.Now().Add(s.Patience); ; {
+		listed, missing, err := s.client.BucketProperties(ctx)
+		// If all chosen buckets are listed, the others do not matter. The listing of a bucket's keys checks its own quorum.
+		allFound := len(s.Buckets) > 0 && !slices.ContainsFunc(s.Buckets, func(name string) bool { return listed[name] == nil })
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("listing the buckets: %w", err)
+		case len(missing) == 0 || allFound:
+			return listed, nil
+		case !time.Now().Before(end):
+			return nil, fmt.Errorf("%s did not answer, so buckets or keys may be missing; start them, or remove them if they are lost; "+
+				"%s--bucket still saves a bucket that has a quorum", strings.Join(missing, ", "), aboutFewReplicas(listed))
+		}
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// aboutFewReplicas names the buckets that lose their quorum with one member.
+func aboutFewReplicas(listed map[string]client.Properties) string {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(listed)), func(name string) bool { return !needsEveryReplica(listed[name]) })
+	if len(names) == 0 {
+		return ""
+	}
+	return "these buckets need all their replicas: " + strings.Join(names, ", ") + "; "
+}
+
+// needsEveryReplica reports whether a majority of a bucket's replicas is all of them.
+func needsEveryReplica(bucket client.Properties) bool {
+	return bucket["n"] == 1.0 || bucket["n"] == 2.0
 }
 
 // differing returns the properties of p that have another value in base.
@@ -62,7 +133,7 @@ func differing(p, base client.Properties) client.Properties {
 	return out
 }
 
-func (s *saver) users(ctx context.Context) ([]client.User, error) {
+func (s *saver) users(ctx context.Context) ([]client.User, Rights, error) {
 	users, err := s.client.UsersWithHashes(ctx)
 	if status(err) == http.StatusBadRequest {
 		if users, err = s.client.Users(ctx); len(users) > 0 {
@@ -71,13 +142,12 @@ func (s *saver) users(ctx context.Context) ([]client.User, error) {
 	}
 	switch status(err) {
 	case http.StatusForbidden:
-		s.Note("only the buckets that you may read are saved, and no users; for all, use the token of an admin")
-		return nil, nil
+		return nil, noUsers, nil
 	case http.StatusUnauthorized, http.StatusNotFound:
 		s.Note("users are not saved; if there are any, use the token of an admin")
-		return nil, nil
+		return nil, anonymous, nil
 	}
-	return users, err
+	return users, allRights, err
 }
 
 // status returns the HTTP status of a refusal, and 0 for any other error.
@@ -86,75 +156,4 @@ func status(err error) int {
 		return p.Status
 	}
 	return 0
-}
-
-// restoreUsers makes the users that do not exist. It leaves the others alone, so that it revives none of their tokens.
-func (r *restorer) restoreUsers(ctx context.Context, users []client.User) error {
-	if len(users) == 0 {
-		r.Note("the backup holds no users")
-	}
-	for _, u := range users {
-		switch _, err := r.client.RestoreUser(ctx, u); {
-		case err == nil:
-			r.result.Users++
-		case errors.Is(err, client.ErrUserExists):
-			r.Note(fmt.Sprintf("user %s exists and is left as it is", u.Name))
-		default:
-			return fmt.Errorf("user %s: %w", u.Name, err)
-		}
-	}
-	return nil
-}
-
-// restoreProperties gives an empty bucket its properties. Numbers of replicas that the cluster cannot have are left out.
-func (r *restorer) restoreProperties(ctx context.Context, name string, want client.Properties) error {
-	b := r.client.Bucket(name)
-	for _, replicas := range []bool{true, false} {
-		change := client.Properties{}
-		for property, value := range want {
-			if replicas == (property == "r" || property == "w" || property == "n") {
-				change[property] = value
-			}
-		}
-		err := SetProperties(ctx, r.client, b, change)
-		if code := status(err); replicas && code >= 400 && code < 500 {
-			r.Note(fmt.Sprintf("bucket %s is left without %s: %v", name, Describe(change), err))
-		} else if err != nil {
-			return fmt.Errorf("bucket %s: setting %s: %w", name, Describe(change), err)
-		}
-	}
-	return nil
-}
-
-// SetProperties sets properties, and waits until all live nodes use them. A node that did not would store values of another kind.
-func SetProperties(ctx context.Context, c *client.Client, b *client.Bucket, p client.Properties) error {
-	if len(p) == 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
-	defer cancel()
-	var waiting stuck.Detector
-	for changing := false; ; {
-		everywhere, err := b.SetProperties(ctx, p)
-		if err == nil && (p["n"] != nil || p["consistency"] != nil) { // changes of the layout are made one at a time
-			t, unknown := c.Transfers(ctx)
-			changing = unknown == nil && t.Changing
-			err = waiting.Change(ctx, c, t)
-		}
-		if err != nil || everywhere && !changing {
-			return err
-		}
-		if err := sleep(ctx, 200*time.Millisecond); err != nil {
-			return fmt.Errorf("not all nodes have confirmed it; dunlin status shows them: %w", err)
-		}
-	}
-}
-
-// Describe returns properties as name=value, sorted by name.
-func Describe(p client.Properties) string {
-	var words []string
-	for _, name := range slices.Sorted(maps.Keys(p)) {
-		words = append(words, fmt.Sprintf("%s=%v", name, p[name]))
-	}
-	return strings.Join(words, " ")
 }

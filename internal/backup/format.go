@@ -14,7 +14,6 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/bulk"
 )
 
@@ -24,6 +23,8 @@ import (
 // a skippable frame, so zstd unpacks a whole backup. The frame holds lines of JSON, of which the last is a trailer. The
 // first part has the Catalogue. Each further part has objects of one bucket, in the order of their keys. The last part
 // has only its trailer.
+//
+// Release 0.3 neither writes nor reads the fields previous and catalogue of a trailer.
 const (
 	format = 1
 	marker = "\x5d\x2a\x4d\x18\x0c\x00\x00\x00dunlin\xff\x00"
@@ -31,24 +32,6 @@ const (
 	partBytes = 4 << 20  // lines after which a part is ended
 	maxPart   = 64 << 20 // bytes of a part, packed or unpacked
 )
-
-// Catalogue says what a backup holds.
-type Catalogue struct {
-	Format  int           `json:"dunlin_backup"`
-	Cluster string        `json:"cluster"`
-	Region  string        `json:"region,omitempty"` // the region that was read, if the cluster has several and the backup did not hear all
-	Begun   time.Time     `json:"begun"`
-	Prefix  []byte        `json:"prefix,omitempty"`
-	Chosen  []string      `json:"chosen,omitempty"` // the buckets that were asked for; none: all
-	Buckets []Bucket      `json:"buckets"`          // sorted by name
-	Users   []client.User `json:"users,omitempty"`
-}
-
-// Bucket is a bucket with the properties that differ from the defaults of its cluster.
-type Bucket struct {
-	Name       string            `json:"name"`
-	Properties client.Properties `json:"properties"`
-}
 
 // Totals count the keys and the bytes of the values.
 type Totals struct {
@@ -65,6 +48,11 @@ type trailer struct {
 	Total  Totals `json:"total"`           // of this part and all before it
 	SHA256 string `json:"sha256"`          // of the lines before the trailer
 	Last   bool   `json:"last,omitempty"`
+
+	// Previous is the SHA256 of the part before. It exposes parts that two jobs wrote after the same beginning.
+	Previous string `json:"previous,omitempty"`
+	// Catalogue stands in for a lost first part. The last part repeats all of it. The others have their bucket, and no users.
+	Catalogue *Catalogue `json:"catalogue,omitempty"`
 }
 
 // object is the line of a key.
@@ -148,8 +136,28 @@ func newPacker() (*zstd.Encoder, error) {
 		zstd.WithAllLitEntropyCompression(true)) // base64 and hex have no repetitions, and still shrink
 }
 
-// pack appends the trailer to the lines, and returns them as a part.
-func pack(packer *zstd.Encoder, lines *bytes.Buffer, t trailer) ([]byte, error) {
+// packNext completes t as the trailer of the part that follows info.last, and packs that part.
+func (info *Info) packNext(packer *zstd.Encoder, lines *bytes.Buffer, t *trailer) ([]byte, error) {
+	t.Previous, t.Catalogue = info.last.SHA256, nil
+	if cat := info.Catalogue; t.Part > 1 {
+		if !t.Last {
+			cat.Chosen, cat.Buckets, cat.Users = nil, nil, nil
+			if i := info.indexOf(t.Bucket); i >= 0 {
+				cat.Buckets = info.Buckets[i : i+1]
+			}
+		}
+		t.Catalogue = &cat
+	}
+	return pack(packer, lines, t)
+}
+
+// indexOf returns the position of a bucket in the catalogue, or -1.
+func (info *Info) indexOf(bucket string) int {
+	return slices.IndexFunc(info.Buckets, func(b Bucket) bool { return b.Name == bucket })
+}
+
+// pack sets the checksum of the trailer, appends the trailer to the lines, and returns them as a part.
+func pack(packer *zstd.Encoder, lines *bytes.Buffer, t *trailer) ([]byte, error) {
 	t.SHA256 = checksum(lines.Bytes())
 	if err := appendLine(lines, t); err != nil {
 		return nil, err

@@ -89,8 +89,8 @@ func TestPartsInTheWrongPlaceAreNoticed(t *testing.T) {
 		"part 3 is missing":             {p[0], p[1], p[1], p[2], p[3]},
 		"part 1 is missing":             p[1:],
 		"part 5 is one too many":        append(p[:4:4], p...),
-		"part 2 is from another backup": {p[0], must(pack(packer, new(bytes.Buffer), trailer{Part: 2, Backup: "other", Last: true}))},
-		"use a later dunlin":            {must(pack(packer, bytes.NewBufferString(`{"dunlin_backup":2}`+"\n"), trailer{Part: 1}))},
+		"part 2 is from another backup": {p[0], must(pack(packer, new(bytes.Buffer), &trailer{Part: 2, Backup: "other", Last: true}))},
+		"use a later dunlin":            {must(pack(packer, bytes.NewBufferString(`{"dunlin_backup":2}`+"\n"), &trailer{Part: 1}))},
 		"no backup":                     {[]byte("key,value\n")},
 	} {
 		_, err := Verify(t.Context(), memory(slices.Concat(parts...)))

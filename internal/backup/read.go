@@ -19,6 +19,42 @@ type Source interface {
 	Open(ctx context.Context) (io.ReadCloser, error)
 }
 
+// sealed is a Source that records apart from its parts what it holds.
+type sealed interface {
+	// checkSeal returns a gap if that record is missing or differs from info.
+	checkSeal(ctx context.Context, info Info) error
+}
+
+func checkSeal(ctx context.Context, src Source, info Info) error {
+	if s, ok := src.(sealed); ok {
+		return s.checkSeal(ctx, info)
+	}
+	return nil
+}
+
+// gap is the error of a Source that lacks a piece, such as a sector or an object. The next Read continues behind the piece.
+type gap struct{ error }
+
+func (g gap) Unwrap() error { return g.error }
+
+// pastGaps is a reader that records gaps as damages, and reads on.
+type pastGaps struct {
+	io.Reader
+	info *Info
+}
+
+func (r pastGaps) Read(p []byte) (int, error) {
+	for {
+		n, err := r.Reader.Read(p)
+		if g, ok := errors.AsType[gap](err); ok {
+			r.info.Damages, err = append(r.info.Damages, g.error), nil
+		}
+		if n > 0 || err != nil {
+			return n, err
+		}
+	}
+}
+
 // Info is what reading a backup has shown.
 type Info struct {
 	Catalogue
@@ -41,8 +77,9 @@ func (e *DamageError) Error() string {
 }
 
 var (
-	errNoBackup = errors.New("this is no backup of Dunlin; if it is packed or encrypted, pipe it through the program that undoes that")
-	errCut      = errors.New("cut off or missing: the backup is incomplete")
+	errNoBackup   = errors.New("this is no backup of Dunlin; if it is packed or encrypted, pipe it through the program that undoes that")
+	errUnfinished = errors.New("the backup is unfinished, and the command that began it continues it")
+	errCut        = errors.New("cut off or missing: the backup is incomplete")
 )
 
 // fault is what is wrong with one part.
@@ -61,6 +98,15 @@ type partReader struct {
 	unpacker *zstd.Decoder
 	packed   bytes.Buffer
 	text     []byte
+
+	// endsAtLast ignores what follows the last part. In S3, a job that another has discarded may still add one object there.
+	endsAtLast bool
+}
+
+// newPartReader returns a reader of in. The caller closes its unpacker.
+func newPartReader(in io.Reader) (*partReader, error) {
+	unpacker, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxPart))
+	return &partReader{in: bufio.NewReader(in), unpacker: unpacker}, err
 }
 
 // next returns the next part, a fault, or io.EOF. After a fault it continues at the next marker.
@@ -88,7 +134,7 @@ func (r *partReader) next() (p part, err error) {
 	}
 	p.lines = r.text[:bytes.LastIndexByte(bytes.TrimSuffix(r.text, []byte("\n")), '\n')+1]
 	if json.Unmarshal(r.text[len(p.lines):], &p.trailer) != nil || p.SHA256 != checksum(p.lines) {
-		return p, fault{errors.New("damaged (checksum)")}
+		return p, r.reread(errors.New("damaged (checksum)"))
 	}
 	return p, nil
 }
@@ -121,48 +167,93 @@ func (r *partReader) skip(reason error) error {
 
 // scan reads a backup and calls visit, if not nil, for each whole part after the catalogue. Without skipDamaged it ends at
 // the first damage, with a *DamageError and the Info of the parts before it.
+//
+// With skipDamaged and without the first part, the other parts supply the catalogue. Those of release 0.3 cannot:
+// their buckets have nil as Properties.
 func scan(ctx context.Context, src Source, skipDamaged bool, visit func(part) error) (info Info, err error) {
 	in, err := src.Open(ctx)
 	if err != nil {
 		return info, err
 	}
 	defer in.Close()
-	r := &partReader{in: bufio.NewReader(in)}
-	if r.unpacker, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxPart)); err != nil {
+	r, err := newPartReader(in)
+	if err != nil {
 		return info, err
 	}
 	defer r.unpacker.Close()
-	if err := info.readCatalogue(r); err != nil {
+	if skipDamaged {
+		r.in.Reset(pastGaps{in, &info})
+	}
+	head, err := r.in.Peek(len(marker))
+	if err != nil && !errors.Is(err, io.EOF) {
 		return info, err
 	}
+	marked := string(head) == marker[:len(head)]
+	if !marked && !skipDamaged {
+		return info, fmt.Errorf("%w; if its beginning is damaged, dunlin restore --damaged skip looks for whole parts", errNoBackup)
+	}
+	_, r.endsAtLast = src.(sealed)
+	err = info.readParts(ctx, r, skipDamaged, visit)
+	if _, damaged := errors.AsType[*DamageError](err); damaged {
+		if seal := checkSeal(ctx, src, info); errors.Is(seal, errUnfinished) {
+			return info, fmt.Errorf("%w; %w", seal, err)
+		}
+	}
+	switch {
+	case err != nil:
+		return info, err
+	case info.last.Part == 0 && !marked:
+		return info, errNoBackup
+	case info.last.Part == 0:
+		return info, fmt.Errorf("no part of the backup is whole: %v", info.Damages[0])
+	}
+	err = checkSeal(ctx, src, info)
+	if g, ok := errors.AsType[gap](err); ok && skipDamaged {
+		info.Damages, err = append(info.Damages, g.error), nil
+	}
+	return info, err
+}
+
+func (info *Info) readParts(ctx context.Context, r *partReader, skipDamaged bool, visit func(part) error) error {
+	hasCatalogue := false
 	for reported := false; ctx.Err() == nil; { // reported: the parts since the last whole one are known to be damaged
 		p, err := r.next()
 		ended := errors.Is(err, io.EOF)
 		if _, faulty := errors.AsType[fault](err); err != nil && !faulty && !ended {
-			return info, err
+			return err
 		}
 		reason, usable := info.judge(p, err)
 		if reason != nil && !reported {
 			damage := &DamageError{info.last.Part + 1, reason.Error(), info.Keys}
 			if !skipDamaged {
-				return info, damage
+				return damage
 			}
 			info.Damages = append(info.Damages, damage)
 		}
 		if ended {
-			return info, nil
+			return nil
 		}
 		if reported = !usable; !usable {
 			continue
 		}
-		info.add(p, reason == nil)
-		if visit != nil {
+		if p.Part == 1 {
+			hasCatalogue, err = true, info.readCatalogue(p)
+		} else if !hasCatalogue {
+			err = info.rebuildCatalogue(p)
+		}
+		if err != nil {
+			return err
+		}
+		if info.add(p); visit != nil && p.Part > 1 {
 			if err := visit(p); err != nil {
-				return info, err
+				return err
 			}
 		}
+		if p.Last && r.endsAtLast {
+			return nil
+		}
 	}
-	return info, ctx.Err()
+	return ctx.Err()
 }
 
 // judge returns what is wrong at this place of the backup, if anything, and whether p can be used.
@@ -176,51 +267,69 @@ func (info *Info) judge(p part, err error) (reason error, usable bool) {
 		return errCut, false
 	case err != nil:
 		return err, false
-	case p.Backup != info.last.Backup:
+	case info.last.Part > 0 && p.Backup != info.last.Backup:
 		return errors.New("from another backup"), false
 	case p.Part != info.last.Part+1:
 		return fmt.Errorf("missing: part %d stands in its place", p.Part), p.Part > info.last.Part
+	case p.Previous != "" && p.Previous != info.last.SHA256,
+		p.Previous == "" && p.Total.Keys != info.last.Total.Keys+p.keys(): // release 0.3 has only the counts
+		return errors.New("from another job than the part before it, so keys may be missing"), true
 	}
 	return nil, true
 }
 
-// add counts a whole part. After a gap, only its keys are known.
-func (info *Info) add(p part, follows bool) {
-	if follows {
+// keys returns the number of keys in the part.
+func (p part) keys() int64 {
+	if p.Part == 1 {
+		return 0
+	}
+	return int64(bytes.Count(p.lines, []byte("\n")))
+}
+
+// add counts a whole part. After a missing part, only its keys are known.
+func (info *Info) add(p part) {
+	if p.Part == info.last.Part+1 {
 		info.Bytes += p.Total.Bytes - info.last.Total.Bytes
 	}
-	info.Keys += int64(bytes.Count(p.lines, []byte("\n")))
+	info.Keys += p.keys()
 	info.Size, info.last = info.Size+p.size, p.trailer
 }
 
-func (info *Info) readCatalogue(r *partReader) error {
-	head, err := r.in.Peek(len(marker))
-	if err != nil && !errors.Is(err, io.EOF) {
-		return err
-	}
-	if string(head) != marker[:len(head)] {
+func (info *Info) readCatalogue(p part) error {
+	if err := json.Unmarshal(p.lines, &info.Catalogue); err != nil && info.Format <= format {
 		return errNoBackup
 	}
-	p, err := r.next()
-	_, faulty := errors.AsType[fault](err)
+	return checkFormat(info.Format)
+}
+
+// rebuildCatalogue adds what p knows to a catalogue whose own part is lost.
+func (info *Info) rebuildCatalogue(p part) error {
+	known := p.Bucket == "" || info.indexOf(p.Bucket) >= 0
 	switch {
-	case errors.Is(err, io.EOF):
-		return &DamageError{Part: 1, Reason: errCut.Error()}
-	case faulty:
-		return &DamageError{Part: 1, Reason: err.Error()}
-	case err != nil:
-		return err
-	case p.Part != 1:
-		return &DamageError{Part: 1, Reason: "missing"}
+	case p.Catalogue == nil && !known:
+		info.Buckets = append(info.Buckets, Bucket{Name: p.Bucket})
+		info.Damages = append(info.Damages, fmt.Errorf("the properties of bucket %s were only in part 1; "+
+			"if it had any, set them with dunlin bucket set, and restore it again with --existing replace", p.Bucket))
+	case p.Catalogue != nil && p.Last:
+		info.Catalogue = *p.Catalogue
+	case p.Catalogue != nil && !known:
+		buckets := append(info.Buckets, p.Catalogue.Buckets...)
+		info.Catalogue = *p.Catalogue
+		info.Buckets = buckets
 	}
-	err = json.Unmarshal(p.lines, &info.Catalogue)
-	if info.Format > format {
-		return fmt.Errorf("the backup has format %d, and this program reads format %d; use a later dunlin", info.Format, format)
+	if p.Catalogue == nil {
+		return nil
 	}
-	if err != nil || info.Format != format {
+	return checkFormat(p.Catalogue.Format)
+}
+
+func checkFormat(version int) error {
+	switch {
+	case version > format:
+		return fmt.Errorf("the backup has format %d, and this program reads format %d; use a later dunlin", version, format)
+	case version < 1:
 		return errNoBackup
 	}
-	info.Size, info.last = p.size, p.trailer
 	return nil
 }
 

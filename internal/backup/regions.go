@@ -19,3 +19,19 @@ func majorityOf(ctx context.Context, c *client.Client) (region, word string, err
 	}
 	return "", "", fmt.Errorf("asking for the cluster's regions: %w", err)
 }
+
+// regions returns the number of regions, or 1 if the backup hears all replicas anyway.
+func (s *saver) regions(ctx context.Context) (int, error) {
+	if s.region == "" {
+		return 1, nil
+	}
+	members, err := s.client.Members(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("asking for the cluster's regions: %w", err)
+	}
+	names := map[string]bool{}
+	for _, m := range members {
+		names[m.Region] = true
+	}
+	return len(names), nil
+}

@@ -5,13 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
-	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/bulk"
@@ -29,88 +26,165 @@ const (
 
 // RestoreOptions describe a restore.
 type RestoreOptions struct {
-	Buckets     []string // none: all
-	Prefix      string
-	Into        string // another name for the one bucket
-	Existing    Existing
-	Users       bool
-	SkipDamaged bool
-	VerifyAll   bool  // read all written keys back, instead of one in a hundred
-	Rate        int64 // bytes of values a second; 0: no limit
+	Buckets          []string // none: all
+	Prefix           string
+	Into             string // another name for the one bucket
+	Existing         Existing
+	AcceptProperties bool // a bucket may end with other properties than the backup's
+	Users            bool
+	SkipDamaged      bool
+	VerifyAll        bool  // read all written keys back, instead of one in a hundred
+	DryRun           bool  // change nothing, and return what a restore would do
+	Rate             int64 // bytes of values a second; 0: no limit
 	Observer
 
 	// Failed receives each key that was refused, or that reads back with another value.
 	Failed func(bucket, key string, err error)
 }
 
-// Restored is the result of a restore.
-type Restored struct {
-	Totals                // that were written
-	Buckets, Users        int
-	Kept, Expired, Failed int64 // keys
+// Counts say what became of keys.
+type Counts struct {
+	Totals                      // that were written
+	Replaced              int64 // of the written keys, those that held a value
+	Kept, Expired, Failed int64
 	Checked               int64 // keys that were read back
-	Damages               []error
-	Begun                 bool // writing has begun
+}
+
+func (c *Counts) add(d Counts) {
+	c.Keys, c.Bytes, c.Replaced = c.Keys+d.Keys, c.Bytes+d.Bytes, c.Replaced+d.Replaced
+	c.Kept, c.Expired, c.Failed, c.Checked = c.Kept+d.Kept, c.Expired+d.Expired, c.Failed+d.Failed, c.Checked+d.Checked
+}
+
+// RestoredBucket is the result of a restore for one bucket.
+type RestoredBucket struct {
+	Name string            // in the cluster
+	Set  client.Properties // that the restore has set
+	Counts
+	// Unfinished says why the restore has left out the bucket, or its remaining keys. Another run may complete it.
+	Unfinished error
+	// Differs names the properties that are not those of the backup.
+	Differs error
+}
+
+// Restored is the result of a restore. All is as the backup says only if no key has failed, no part is damaged, and no bucket
+// is unfinished or differs.
+type Restored struct {
+	Counts
+	Buckets []RestoredBucket
+	Users   int
+	Damages []error
+	Lost    int64 // keys of the damaged parts before the last whole one
+	Begun   bool  // the checks before the first write have passed
 }
 
 // restorer is one run of Restore.
 type restorer struct {
 	RestoreOptions
 	client   *client.Client
-	into     map[string]string // the name in the cluster of each bucket that is restored
-	strong   map[string]bool   // by the name in the cluster
-	majority string            // r and w in the buckets that are not strong
-	writer   *bulk.Writer
+	majority string             // r and w in the buckets that are not strong
+	members  []client.Member    // empty if the user may not list them
+	lagging  bool               // a replica has not answered, so listings hear only a majority
+	targets  map[string]*target // by the name in the backup
+	writers  map[form]*bulk.Writer
 	pace     pacer
-	done     Totals // given to the writer
+	done     Totals // of the keys that the second reading has passed
 
-	mu     sync.Mutex // guards result and sample
+	mu     sync.Mutex // guards the counts of the targets, and sample
 	result Restored
-	sample []bulk.Record // of the present part, to be read back
+	sample []shaped // of the present part, to be read back
 }
 
-// Restore checks the whole backup, and then writes its properties, keys and users to the cluster. With Keep, it continues
-// an earlier restore.
+// Restore checks the whole backup, and then writes its properties, keys and users to the cluster. A bucket that cannot be
+// restored does not stop the others. With Keep, Restore continues an earlier run.
 func Restore(ctx context.Context, c *client.Client, src Source, opt RestoreOptions) (Restored, error) {
-	r := &restorer{RestoreOptions: opt, client: c, strong: map[string]bool{}}
-	var total int64
-	info, err := scan(ctx, src, opt.SkipDamaged, func(p part) error {
-		return r.records(p, func(bulk.Record) error {
-			total++
-			return nil
-		})
-	})
+	r := &restorer{RestoreOptions: opt, client: c, writers: map[form]*bulk.Writer{}}
+	var held summary
+	info, err := scan(ctx, src, opt.SkipDamaged, func(p part) error { return r.records(p, held.add) })
 	if err != nil {
 		return r.result, err
 	}
-	r.result.Damages = info.Damages
-	if _, r.majority, err = majorityOf(ctx, c); err != nil {
+	r.result.Damages, r.result.Lost = info.Damages, info.last.Total.Keys-info.Keys
+	targets, err := r.check(ctx, info.Catalogue, held)
+	if err != nil {
 		return r.result, err
 	}
-	if err := r.prepare(ctx, info.Catalogue); err != nil {
-		return r.result, err
-	}
-	r.Begin(total)
-	// The writes get no fixed IDs: a node would take a second restore of a key for a repetition of the first, and ignore it.
-	options := bulk.WriterOptions{Existing: bulk.Keep, Empty: opt.Existing == Refuse, NoTTL: true, W: r.majority, Strong: r.strong}
-	if opt.Existing == Replace {
-		options.Existing = bulk.Replace
-	}
-	r.writer, r.pace = bulk.NewWriter(ctx, c, options), newPacer(opt.Rate)
-	_, err = scan(ctx, src, opt.SkipDamaged, func(p part) error {
-		if p.Backup != info.last.Backup {
-			return errors.New("the backup was replaced during the restore")
+	r.result.Begun = true
+	err = r.write(ctx, src, info, targets, held.keys)
+	for _, t := range targets {
+		if t.untyped > 0 {
+			r.Note(fmt.Sprintf("bucket %s: %d of its keys hold plain values, which are older than the type %s or do not fit it; "+
+				"they read as before, and take changes after a PUT", t.Name, t.untyped, t.have["type"]))
 		}
-		return r.restorePart(ctx, p)
-	})
-	if closeErr := r.writer.Close(); err == nil {
-		err = closeErr
-	}
-	if err == nil && opt.Users {
-		err = r.restoreUsers(ctx, info.Users)
+		r.result.add(t.Counts)
+		r.result.Buckets = append(r.result.Buckets, t.RestoredBucket)
 	}
 	return r.result, err
 }
+
+// check returns the buckets to restore. It changes nothing, and its error refuses the whole restore.
+func (r *restorer) check(ctx context.Context, cat Catalogue, held summary) ([]*target, error) {
+	targets, err := r.choose(cat)
+	if err != nil {
+		return nil, err
+	}
+	if reason := cat.Partial(); reason != "" {
+		r.Note("the backup is partial: " + reason)
+	}
+	if held.keys == 0 && r.Prefix != "" && len(r.result.Damages) == 0 {
+		return nil, fmt.Errorf("--prefix: no key in the backup starts with %q; check the prefix", r.Prefix)
+	}
+	if _, r.majority, err = majorityOf(ctx, r.client); err != nil {
+		return nil, err
+	}
+	if held.expiring {
+		if err := bulk.CheckClock(ctx, r.client); err != nil {
+			return nil, err
+		}
+	}
+	r.members, _ = r.client.Members(ctx) // without them, the restore only waits longer for one that is down
+	r.lagging = len(r.down()) > 0
+	prefix := r.Prefix
+	if strings.HasPrefix(string(cat.Prefix), prefix) {
+		prefix = string(cat.Prefix)
+	}
+	for _, t := range targets {
+		if err := r.inspect(ctx, t, prefix); err != nil {
+			return nil, err
+		}
+	}
+	return targets, r.checkSize(ctx, held)
+}
+
+// write sets the properties, reads the backup again to write its keys, and makes the users.
+func (r *restorer) write(ctx context.Context, src Source, info Info, targets []*target, total int64) error {
+	for _, t := range targets {
+		if err := r.prepare(ctx, t); err != nil {
+			return err
+		}
+	}
+	r.Begin(total)
+	if !r.DryRun {
+		r.pace = newPacer(r.Rate)
+	}
+	_, err := scan(ctx, src, r.SkipDamaged, func(p part) error {
+		if p.Backup != info.last.Backup {
+			return errReplaced
+		}
+		return r.restorePart(ctx, p)
+	})
+	r.closeWriters()
+	switch {
+	case err != nil:
+		return err
+	case r.done.Keys != total:
+		return errReplaced
+	case r.Users:
+		return r.restoreUsers(ctx, info.Users)
+	}
+	return nil
+}
+
+var errReplaced = errors.New("the backup has changed during the restore")
 
 // records yields the chosen records of a part.
 func (r *restorer) records(p part, yield func(bulk.Record) error) error {
@@ -132,15 +206,16 @@ func (r *restorer) records(p part, yield func(bulk.Record) error) error {
 }
 
 // choose returns the buckets to restore.
-func (r *restorer) choose(cat Catalogue) (chosen []Bucket, err error) {
-	r.into = map[string]string{}
+func (r *restorer) choose(cat Catalogue) (chosen []*target, err error) {
+	r.targets = map[string]*target{}
 	for _, b := range cat.Buckets {
 		if len(r.Buckets) == 0 || slices.Contains(r.Buckets, b.Name) {
-			chosen, r.into[b.Name] = append(chosen, b), b.Name
+			t := &target{RestoredBucket: RestoredBucket{Name: b.Name}, want: b.Properties}
+			chosen, r.targets[b.Name] = append(chosen, t), t
 		}
 	}
 	for _, name := range r.Buckets {
-		if r.into[name] == "" {
+		if r.targets[name] == nil {
 			return nil, fmt.Errorf("--bucket: the backup has no bucket %q; dunlin backup verify lists its buckets", name)
 		}
 	}
@@ -148,141 +223,54 @@ func (r *restorer) choose(cat Catalogue) (chosen []Bucket, err error) {
 		if len(chosen) != 1 {
 			return nil, fmt.Errorf("--into names one bucket, and %d are to be restored; choose one with --bucket", len(chosen))
 		}
-		r.into[chosen[0].Name] = r.Into
+		chosen[0].Name = r.Into
 	}
 	return chosen, nil
 }
 
-// prepare checks all buckets, and then sets the properties of the empty ones.
-func (r *restorer) prepare(ctx context.Context, cat Catalogue) error {
-	chosen, err := r.choose(cat)
-	if err != nil {
-		return err
+// abandon leaves the rest of a bucket to a later run. If the other buckets would fail as well, it returns the error instead.
+func (r *restorer) abandon(ctx context.Context, t *target, err error) error {
+	members, silence := r.client.Members(ctx)
+	if silence == nil {
+		r.members = members // the next bucket need not wait for one that has gone down
+	} else if status(silence) == 0 || status(err) == http.StatusUnauthorized {
+		return fmt.Errorf("bucket %s: %w", t.Name, err)
 	}
-	prefix := r.Prefix
-	if strings.HasPrefix(string(cat.Prefix), prefix) {
-		prefix = string(cat.Prefix)
-	}
-	inUse := map[string]bool{}
-	for _, b := range chosen {
-		name := r.into[b.Name]
-		inUse[name], err = r.holdsKeys(ctx, name, "")
-		inTheWay := inUse[name] && r.Existing == Refuse
-		if inTheWay && prefix != "" {
-			inTheWay, err = r.holdsKeys(ctx, name, prefix)
-		}
-		if err != nil {
-			return fmt.Errorf("bucket %s: %w", name, err)
-		}
-		if inTheWay {
-			return fmt.Errorf("bucket %s holds keys already; give --into NAME, or --existing keep or replace", name)
-		}
-	}
-	r.result.Begun, r.result.Buckets = true, len(chosen)
-	for _, b := range chosen {
-		name := r.into[b.Name]
-		have, err := r.client.Bucket(name).Properties(ctx)
-		if err != nil {
-			return fmt.Errorf("bucket %s: %w", name, err)
-		}
-		if lacking := differing(b.Properties, have); len(lacking) > 0 && inUse[name] {
-			r.Note(fmt.Sprintf("bucket %s holds keys and keeps its properties; the backup has %s", name, Describe(lacking)))
-		} else if err := r.restoreProperties(ctx, name, lacking); err != nil {
-			return err
-		}
-		if have["consistency"] == "strong" || !inUse[name] && b.Properties["consistency"] == "strong" {
-			r.strong[name] = true
-			r.Note(fmt.Sprintf("bucket %s is strong: restored keys get new versions and fences", name))
-		}
-	}
+	t.Unfinished = err
 	return nil
 }
 
-func (r *restorer) holdsKeys(ctx context.Context, bucket, prefix string) (bool, error) {
-	b, opt := r.client.Bucket(bucket), client.List{Prefix: prefix, R: r.majority, Timeout: pageTimeout}
-	if p, err := b.Properties(ctx); err == nil && p["consistency"] == "strong" { // else the listing reports what is wrong
-		opt.R = ""
+// restoreUsers makes the users that do not exist. It leaves the others alone, so that it revives none of their tokens.
+func (r *restorer) restoreUsers(ctx context.Context, users []client.User) error {
+	if len(users) == 0 {
+		r.Note("the backup holds no users")
+		return nil
 	}
-	for _, err := range b.All(ctx, opt) {
-		return err == nil, err
-	}
-	return false, nil
-}
-
-// restorePart writes the records of a part, and reads a sample of them back.
-func (r *restorer) restorePart(ctx context.Context, p part) error {
-	err := r.records(p, func(record bulk.Record) error {
-		record.Bucket = r.into[record.Bucket]
-		record.Done = func(res bulk.Result) error {
-			r.count(record, res)
-			return nil
-		}
-		r.done.Keys++
-		r.done.Bytes += bulk.ValueBytes(record.Values)
-		if err := r.writer.Write(ctx, record); err != nil {
-			return err
-		}
-		r.Progress(r.done)
-		return r.pace.wait(ctx, r.done.Bytes)
-	})
-	if err == nil {
-		err = r.writer.Flush()
-	}
-	if err != nil {
+	create := func(u client.User) error {
+		_, err := r.client.RestoreUser(ctx, u)
 		return err
 	}
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(16)
-	for _, record := range r.sample {
-		group.Go(func() error { return r.readBack(ctx, record) })
-	}
-	r.sample = nil
-	return group.Wait()
-}
-
-func (r *restorer) count(record bulk.Record, res bulk.Result) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	switch res.Outcome {
-	case bulk.Stored:
-		r.result.Keys++
-		r.result.Bytes += res.Bytes
-		// A bucket with other properties than the backup's may drop siblings without an error, so they are always read back.
-		if r.VerifyAll || len(record.Values) > 1 || len(r.sample) == 0 || rand.N(100) == 0 {
-			r.sample = append(r.sample, record)
+	if r.DryRun {
+		existing, err := r.client.Users(ctx)
+		if err != nil {
+			return fmt.Errorf("listing the users: %w", err)
 		}
-	case bulk.Unchanged:
-		r.result.Kept++
-	case bulk.Expired:
-		r.result.Expired++
-	case bulk.Refused:
-		r.result.Failed++
-		r.Failed(record.Bucket, record.Key, res.Err)
+		create = func(u client.User) error {
+			if slices.ContainsFunc(existing, func(e client.User) bool { return e.Name == u.Name }) {
+				return client.ErrUserExists
+			}
+			return nil
+		}
 	}
-}
-
-// readBack checks that a key holds each value of the record that has not expired.
-func (r *restorer) readBack(ctx context.Context, record bulk.Record) error {
-	opt := client.Read{R: r.majority}
-	if r.strong[record.Bucket] {
-		opt.R = ""
-	}
-	o, err := r.client.Bucket(record.Bucket).Get(ctx, record.Key, opt)
-	if errors.Is(err, client.ErrNotFound) {
-		o, err = &client.Object{}, nil
-	}
-	if err != nil {
-		return fmt.Errorf("reading %s/%q back: %w", record.Bucket, record.Key, err)
-	}
-	lacks := slices.ContainsFunc(record.Values, func(v bulk.Value) bool {
-		live := v.Expires.IsZero() || time.Until(v.Expires) > time.Minute // clocks differ
-		return live && !slices.ContainsFunc(o.Siblings, v.Equals)
-	})
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.result.Checked++; lacks {
-		r.result.Failed++
-		r.Failed(record.Bucket, record.Key, errors.New("it reads back otherwise; a client has written it, or the bucket keeps fewer values"))
+	for _, u := range users {
+		switch err := create(u); {
+		case err == nil:
+			r.result.Users++
+		case errors.Is(err, client.ErrUserExists):
+			r.Note(fmt.Sprintf("user %s exists and is left as it is", u.Name))
+		default:
+			return fmt.Errorf("user %s: %w", u.Name, err)
+		}
 	}
 	return nil
 }

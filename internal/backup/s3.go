@@ -2,141 +2,222 @@ package backup
 
 import (
 	"bytes"
-	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
-	"os"
+	"io/fs"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
-	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/dunlindb/dunlin/internal/backup/s3"
 )
 
 const manifestName = "manifest.json"
 
 var partName = regexp.MustCompile(`^[0-9]{8}\.dunlin$`)
 
-// S3Options say where an S3-compatible store is. The keys come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or from
-// ~/.aws/credentials.
-type S3Options struct {
-	Endpoint string // a URL; empty: AWS
-	IAM      bool   // without keys, ask the machine's metadata service for those of its role
+func nameOfPart(number int) string { return fmt.Sprintf("%08d.dunlin", number) }
+
+// manifest marks a backup in S3 as finished.
+type manifest struct {
+	Format int       `json:"dunlin_backup"`
+	Backup string    `json:"backup,omitempty"` // as in the trailers; release 0.3 has none
+	Begun  time.Time `json:"begun"`
+	Parts  int       `json:"parts"`
+	Total  Totals    `json:"total"`
 }
 
+// S3Options say where an S3-compatible store is, and how it is used.
+type S3Options = s3.Options
+
 // S3 is a backup in an S3-compatible store: one object for each part, and a manifest once it is finished.
+//
+// S3 has no locks, so two jobs may write to one path. A job never replaces an object, and ends when it finds one of
+// another job. Where the store ignores If-None-Match, the chain of the parts still keeps a mixture from verifying.
 type S3 struct {
-	client         *minio.Client
-	bucket, prefix string
+	bucket *s3.Bucket
+	place  string // as a URL
+	prefix string // of the keys
+
+	writing bool
+	listed  []string                     // the parts that Open has found; nil before Open
+	written map[string][sha256.Size]byte // the parts that this job has stored
+	first   [sha256.Size]byte            // of the first part, when it was last read
 }
 
 // CreateS3 returns the place s3://BUCKET/PATH as a Store. It refuses a finished backup, which it could not replace in
 // one step.
 func CreateS3(ctx context.Context, place string, opt S3Options) (*S3, error) {
-	s, finished, err := connectS3(ctx, place, opt)
-	if err == nil && finished {
-		err = fmt.Errorf("%s holds a finished backup; name another place, such as one with the date", place)
+	s, err := connectS3(place, opt)
+	if err != nil {
+		return nil, err
 	}
-	return s, err
+	return s, s.create(ctx)
 }
 
-// OpenS3 returns the place s3://BUCKET/PATH as a Source.
+// OpenS3 returns the place s3://BUCKET/PATH as a Source. A missing manifest is reported like a damage, when the backup is read.
 func OpenS3(ctx context.Context, place string, opt S3Options) (*S3, error) {
-	s, finished, err := connectS3(ctx, place, opt)
-	if err == nil && !finished {
-		err = fmt.Errorf("%s has no %s: there is no backup, or an unfinished one that the command which began it continues", place, manifestName)
+	s, err := connectS3(place, opt)
+	if err != nil {
+		return nil, err
 	}
-	return s, err
+	return s, s.find(ctx)
 }
 
-func connectS3(ctx context.Context, place string, opt S3Options) (s *S3, finished bool, err error) {
+// splitS3 returns the bucket of s3://BUCKET/PATH, and the beginning of the keys below the path.
+func splitS3(place string) (bucket, prefix string) {
 	bucket, path, _ := strings.Cut(strings.TrimPrefix(place, "s3://"), "/")
-	if path = strings.Trim(path, "/"); bucket == "" || path == "" {
-		return nil, false, fmt.Errorf("%s lacks a bucket or a path; write s3://BUCKET/PATH", place)
+	if path = strings.Trim(path, "/"); path != "" {
+		prefix = path + "/"
 	}
-	endpoint, err := url.Parse(cmp.Or(opt.Endpoint, "https://s3.amazonaws.com"))
-	if err != nil || endpoint.Scheme != "http" && endpoint.Scheme != "https" || strings.Trim(endpoint.Path, "/") != "" || endpoint.User != nil {
-		return nil, false, errors.New("--s3-endpoint (DUNLIN_S3_ENDPOINT): use a URL without path or password, such as https://s3.example.com")
-	}
-	providers := []credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}}
-	if opt.IAM {
-		providers = append(providers, &credentials.IAM{})
-	}
-	keys := credentials.NewChainCredentials(providers)
-	if v, err := keys.GetWithContext(nil); err != nil || v.AccessKeyID == "" {
-		return nil, false, errors.New("no keys for S3 were found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use ~/.aws/credentials")
-	}
-	s = &S3{bucket: bucket, prefix: path + "/"}
-	s.client, err = minio.New(endpoint.Host, &minio.Options{Creds: keys, Secure: endpoint.Scheme == "https", Region: os.Getenv("AWS_REGION")})
-	if err != nil {
-		return nil, false, fmt.Errorf("--s3-endpoint (DUNLIN_S3_ENDPOINT): %w", err)
-	}
-	names, err := s.list(ctx, manifestName, func(name string) bool { return name == manifestName })
-	if err != nil {
-		return nil, false, fmt.Errorf("%s at %s: %w", place, endpoint.Host, err)
-	}
-	return s, len(names) > 0, nil
+	return bucket, prefix
 }
 
-// list returns the sorted names below the prefix that begin with start and that match.
-func (s *S3) list(ctx context.Context, start string, match func(name string) bool) (names []string, err error) {
-	for o := range s.client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + start}) {
-		if o.Err != nil {
-			return nil, o.Err
-		}
-		if name := strings.TrimPrefix(o.Key, s.prefix); match(name) {
-			names = append(names, name)
-		}
+func connectS3(place string, opt S3Options) (*S3, error) {
+	name, prefix := splitS3(place)
+	if name == "" || prefix == "" {
+		return nil, fmt.Errorf("%s lacks a bucket or a path; write s3://BUCKET/PATH", place)
 	}
-	slices.Sort(names)
-	return names, ctx.Err()
+	bucket, err := s3.Open(name, opt)
+	return &S3{bucket: bucket, place: place, prefix: prefix}, err
 }
 
-func nameOfPart(number int) string { return fmt.Sprintf("%08d.dunlin", number) }
-
-func (s *S3) put(ctx context.Context, name string, content []byte) error {
-	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(content), int64(len(content)),
-		minio.PutObjectOptions{DisableMultipart: true, SendContentMd5: true})
-	if err != nil {
-		return fmt.Errorf("writing %s to S3: %w", name, err)
-	}
-	return nil
-}
-
-// Append stores a part.
-func (s *S3) Append(ctx context.Context, number int, part []byte) error {
-	return s.put(ctx, nameOfPart(number), part)
-}
-
-// Truncate deletes the later parts, and no other objects.
-func (s *S3) Truncate(ctx context.Context, parts int, _ int64) error {
-	names, err := s.list(ctx, "", func(name string) bool { return partName.MatchString(name) && name > nameOfPart(parts) })
-	for _, name := range names {
-		if err := s.client.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{}); err != nil {
-			return fmt.Errorf("deleting %s from S3: %w", name, err)
-		}
+func (s *S3) create(ctx context.Context) error {
+	s.writing, s.written = true, map[string][sha256.Size]byte{}
+	_, finished, err := s.list(ctx)
+	if err == nil && finished {
+		err = errFinished(s.place)
 	}
 	return err
 }
 
-// Commit stores the manifest.
-func (s *S3) Commit(ctx context.Context, info Info) error {
-	manifest, err := json.Marshal(map[string]any{"dunlin_backup": format, "begun": info.Begun, "parts": info.last.Part, "total": info.Totals})
+func (s *S3) find(ctx context.Context) error {
+	parts, finished, err := s.list(ctx)
+	if err == nil && !finished && len(parts) == 0 {
+		err = fmt.Errorf("there is no backup at %s; name the path that holds its %s; dunlin backup list shows those that --keep has made",
+			s.place, manifestName)
+	}
+	return err
+}
+
+// list returns the sorted names of the parts, and whether there is a manifest.
+func (s *S3) list(ctx context.Context) (parts []string, finished bool, err error) {
+	objects, err := s.bucket.List(ctx, s.prefix)
+	parts = []string{}
+	for _, o := range objects {
+		if name := strings.TrimPrefix(o.Key, s.prefix); partName.MatchString(name) {
+			parts = append(parts, name)
+		} else if name == manifestName {
+			finished = true
+		}
+	}
+	return parts, finished, err
+}
+
+func (s *S3) errBusy() error {
+	return fmt.Errorf("%w %s, so this one has stopped; give each job a path of its own", ErrBusy, s.place)
+}
+
+func (s *S3) put(ctx context.Context, name string, content []byte) error {
+	err := s.bucket.Create(ctx, s.prefix+name, content)
+	if errors.Is(err, fs.ErrExist) {
+		return s.errBusy()
+	}
+	return err
+}
+
+// Append stores a part.
+func (s *S3) Append(ctx context.Context, number int, part []byte) error {
+	err := s.put(ctx, nameOfPart(number), part)
+	if err == nil {
+		s.written[nameOfPart(number)] = sha256.Sum256(part)
+	}
+	return err
+}
+
+// Truncate deletes the later parts, and no other objects. It deletes nothing if another job has added a part since Open,
+// and stops if one finishes meanwhile.
+func (s *S3) Truncate(ctx context.Context, parts int, _ int64) error {
+	names, finished, err := s.list(ctx)
 	if err != nil {
 		return err
 	}
-	return s.put(ctx, manifestName, append(manifest, '\n'))
+	if finished || s.listed != nil && !slices.Equal(names, s.listed) {
+		return s.errBusy()
+	}
+	s.listed = nil
+	clear(s.written)
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return name <= nameOfPart(parts) }) {
+		if err := s.bucket.DeleteUnless(ctx, s.prefix+name, s.prefix+manifestName); errors.Is(err, fs.ErrExist) {
+			return s.errBusy()
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *S3) remove(ctx context.Context, names []string) error {
+	for _, name := range names {
+		if err := s.bucket.Delete(ctx, s.prefix+name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Commit stores the manifest. It takes the manifest back if another job has deleted parts since they were verified.
+func (s *S3) Commit(ctx context.Context, info Info) error {
+	text, err := json.Marshal(manifest{format, info.last.Backup, info.Begun, info.last.Part, info.Totals})
+	if err != nil {
+		return err
+	}
+	if err := s.put(ctx, manifestName, append(text, '\n')); err != nil {
+		return err
+	}
+	// A job that restarts deletes the first part first, and may have written all parts anew.
+	first, err := s.bucket.Get(ctx, s.prefix+nameOfPart(1), maxPart)
+	if err == nil && sha256.Sum256(first) != s.first || errors.Is(err, fs.ErrNotExist) {
+		return errors.Join(s.errBusy(), s.remove(ctx, []string{manifestName}))
+	}
+	return err
+}
+
+// checkSeal compares the manifest with the parts.
+func (s *S3) checkSeal(ctx context.Context, info Info) error {
+	if s.writing {
+		return nil
+	}
+	text, err := s.bucket.Get(ctx, s.prefix+manifestName, 1<<20)
+	var m manifest
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		err = fmt.Errorf("%s has no %s: %w", s.place, manifestName, errUnfinished)
+	case err != nil:
+	case json.Unmarshal(text, &m) != nil:
+		err = fmt.Errorf("the %s of %s is damaged", manifestName, s.place)
+	case len(info.Damages) > 0: // the counts differ for a known reason
+	case m.Parts != info.last.Part || m.Total != info.Totals || m.Backup != "" && m.Backup != info.last.Backup:
+		err = fmt.Errorf("the %s of %s is from another job: it counts %d keys in %d parts, and there are %d in %d",
+			manifestName, s.place, m.Total.Keys, m.Parts, info.Keys, info.last.Part)
+	}
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	return gap{err}
 }
 
 // Open returns the content of all parts.
-func (s *S3) Open(ctx context.Context) (io.ReadCloser, error) {
-	names, err := s.list(ctx, "", partName.MatchString)
-	return io.NopCloser(&objects{ctx: ctx, s3: s, names: names}), err
+func (s *S3) Open(ctx context.Context) (_ io.ReadCloser, err error) {
+	if s.listed, _, err = s.list(ctx); err != nil {
+		return nil, err
+	}
+	return io.NopCloser(&objects{ctx: ctx, s3: s, names: s.listed}), nil
 }
 
 // objects reads one object after another. It fetches each whole, so that a slow reader holds no connection open.
@@ -144,21 +225,86 @@ type objects struct {
 	ctx   context.Context
 	s3    *S3
 	names []string
-	rest  bytes.Buffer
+	rest  bytes.Reader
+	lost  bool // the previous object could not be read
 }
 
 func (o *objects) Read(p []byte) (int, error) {
 	for o.rest.Len() == 0 && len(o.names) > 0 {
-		object, err := o.s3.client.GetObject(o.ctx, o.s3.bucket, o.s3.prefix+o.names[0], minio.GetObjectOptions{})
-		if err == nil {
-			_, err = o.rest.ReadFrom(io.LimitReader(object, maxPart))
-			_ = object.Close() // it was only read
+		if o.lost {
+			if _, err := o.s3.bucket.List(o.ctx, o.s3.prefix+manifestName); err != nil {
+				return 0, errors.New(err.Error()) // the whole store is down, so the other objects are not lost
+			}
 		}
-		if err != nil {
-			o.rest.Reset()
-			return 0, fmt.Errorf("reading %s from S3: %v", o.names[0], err) // not wrapped: an io.EOF in it is not the end of the backup
-		}
+		name := o.names[0]
 		o.names = o.names[1:]
+		content, err := o.s3.bucket.Get(o.ctx, o.s3.prefix+name, maxPart)
+		if o.lost = err != nil; o.lost {
+			return 0, gap{errors.New(err.Error())} // not wrapped: an io.EOF in it is not the end of the backup
+		}
+		if sum, ours := o.s3.written[name]; ours && sum != sha256.Sum256(content) {
+			return 0, fmt.Errorf("%s of %s is not as this job wrote it: another job uses that path, or the store has damaged it", name, o.s3.place)
+		}
+		if name == nameOfPart(1) {
+			o.s3.first = sha256.Sum256(content)
+		}
+		o.rest.Reset(content)
 	}
 	return o.rest.Read(p)
+}
+
+// s3Shelf is a path with a path below it for each backup.
+type s3Shelf struct {
+	bucket       *s3.Bucket
+	name, prefix string
+}
+
+// S3Shelf returns the place s3://BUCKET/PATH or s3://BUCKET as a Shelf.
+func S3Shelf(_ context.Context, place string, opt S3Options) (Shelf, error) {
+	name, prefix := splitS3(place)
+	bucket, err := s3.Open(name, opt)
+	if err != nil {
+		return nil, err
+	}
+	return s3Shelf{bucket, name, prefix}, nil
+}
+
+func (s s3Shelf) Place(name string) string { return "s3://" + s.name + "/" + s.prefix + name }
+
+func (s s3Shelf) at(name string) *S3 {
+	return &S3{bucket: s.bucket, place: s.Place(name), prefix: s.prefix + name + "/"}
+}
+
+func (s s3Shelf) List(ctx context.Context) ([]Shelved, error) {
+	objects, err := s.bucket.List(ctx, s.prefix)
+	backups := map[string]Shelved{}
+	for _, o := range objects {
+		if name, file, _ := strings.Cut(strings.TrimPrefix(o.Key, s.prefix), "/"); file == manifestName || partName.MatchString(file) {
+			backups[name] = Shelved{name, backups[name].Finished || file == manifestName, backups[name].Size + o.Size}
+		}
+	}
+	return sortedByName(backups), err
+}
+
+func (s s3Shelf) Create(ctx context.Context, name string) (Store, error) {
+	b := s.at(name)
+	return b, b.create(ctx)
+}
+
+func (s s3Shelf) Open(ctx context.Context, name string) (Source, error) {
+	b := s.at(name)
+	return b, b.find(ctx)
+}
+
+// Remove deletes the manifest first.
+func (s s3Shelf) Remove(ctx context.Context, name string) error {
+	b := s.at(name)
+	parts, finished, err := b.list(ctx)
+	if err != nil {
+		return err
+	}
+	if finished {
+		parts = slices.Insert(parts, 0, manifestName)
+	}
+	return b.remove(ctx, parts)
 }

@@ -49,6 +49,11 @@ type SaveOptions struct {
 	R       string // replicas to hear for each key; "": a majority in the region of the nodes that are asked
 	Rate    int64  // bytes of values a second; 0: no limit
 	Restart bool   // discard an unfinished backup
+	Partial bool   // accept that the token may not read all buckets and the users
+	Force   bool   // accept a backup without keys, and replace a file whatever it holds
+	NoCount bool   // do not count the keys, and do not call Begin
+	// Patience is how long to wait for a member without which the list of buckets may be incomplete, such as one that restarts.
+	Patience time.Duration
 	Observer
 
 	partBytes int // 0: the constant
@@ -64,7 +69,11 @@ type saver struct {
 	region   string // as Catalogue.Region
 	majority string // the cluster's default r and w
 	packer   *zstd.Encoder
-	info     Info // of the parts that are written
+	now      Catalogue  // what a backup that begins now holds
+	earlier  *head      // the backup that this one replaces or follows; nil: none
+	replaces bool       // committing removes earlier
+	info     Info       // of the parts that are written
+	sizes    *sizeCheck // nil for a Store, which is checked when it is read again
 
 	lines bytes.Buffer // of the next part
 	next  trailer
@@ -72,22 +81,48 @@ type saver struct {
 
 // Save writes a backup of the cluster. If target is a Store, Save continues an unfinished backup in it, and reads all
 // parts again before it commits them. c should repeat failed requests for as long as the caller wants to wait.
-func Save(ctx context.Context, c *client.Client, target Target, opt SaveOptions) (info Info, err error) {
-	if opt.partBytes == 0 {
-		opt.partBytes = partBytes
+//
+// Save refuses a backup that is partial or empty by mistake, and one that would replace a file which holds more.
+// After an error that wraps ErrUnrestorable the backup is committed, unless it would have replaced a file.
+func Save(ctx context.Context, c *client.Client, target Target, opt SaveOptions) (Info, error) {
+	s, err := newSaver(ctx, c, opt)
+	if err != nil {
+		return Info{}, err
 	}
-	s := &saver{SaveOptions: opt, client: c, target: target}
+	if f, ok := target.(*File); ok {
+		if err := s.checkReplaced(ctx, f.name); err != nil {
+			return Info{}, err
+		}
+		s.replaces = s.earlier != nil
+	}
+	return s.write(ctx, target)
+}
+
+// newSaver finds out what the backup will hold.
+func newSaver(ctx context.Context, c *client.Client, opt SaveOptions) (s *saver, err error) {
+	opt.partBytes = cmp.Or(opt.partBytes, partBytes)
+	s = &saver{SaveOptions: opt, client: c}
 	if s.packer, err = newPacker(); err != nil {
-		return info, err
+		return nil, err
 	}
 	if err := s.chooseR(ctx); err != nil {
-		return info, err
+		return nil, err
 	}
+	if s.now, err = s.catalogue(ctx); err != nil {
+		return nil, err
+	}
+	return s, s.checkRights()
+}
+
+func (s *saver) write(ctx context.Context, target Target) (info Info, err error) {
+	s.target = target
 	store, isStore := target.(Store)
 	if isStore {
 		if err := s.resume(ctx, store); err != nil {
 			return info, err
 		}
+	} else {
+		s.sizes = newSizeCheck(s.now)
 	}
 	if s.next = s.info.last; s.next.Part == 0 {
 		if err := s.writeCatalogue(ctx); err != nil {
@@ -95,17 +130,24 @@ func Save(ctx context.Context, c *client.Client, target Target, opt SaveOptions)
 		}
 	}
 	if !s.next.Last {
-		if err := s.writeKeys(ctx); err != nil {
+		if err := s.writeKeys(ctx); errors.Is(err, errEmpty) && isStore {
+			return info, errors.Join(err, store.Truncate(ctx, 0, 0))
+		} else if err != nil {
 			return s.info, err
 		}
 	}
 	if !isStore {
-		return s.info, nil
+		return s.info, s.sizes.err()
 	}
-	if info, err = Verify(ctx, store); err != nil {
+	info, err = Check(ctx, store)
+	if err != nil && !errors.Is(err, ErrUnrestorable) {
 		return s.info, fmt.Errorf("reading the backup again: %w", err)
 	}
-	return info, store.Commit(ctx, info)
+	if err != nil && s.replaces {
+		err = fmt.Errorf("%w; %s is kept, unless you give --force", err, s.earlier.place)
+		return Info{}, errors.Join(err, store.Truncate(ctx, 0, 0))
+	}
+	return info, cmp.Or(store.Commit(ctx, info), err)
 }
 
 // chooseR sets the default of R, and notes what a backup of one region may lack.
@@ -133,8 +175,12 @@ func (s *saver) resume(ctx context.Context, store Store) error {
 		return fmt.Errorf("reading the unfinished backup: %w; --restart discards it", err)
 	}
 	if info.last.Part > 0 {
-		if info.Cluster != s.Cluster || string(info.Prefix) != s.Prefix || fmt.Sprint(info.Chosen) != fmt.Sprint(s.Buckets) {
-			return errors.New("an unfinished backup of another cluster, --bucket or --prefix is in the way; finish it, or give --restart to discard it")
+		if info.Rights == allRights && info.Users == nil && s.now.Rights == anonymous { // release 0.3 did not record it
+			info.Rights = anonymous
+		}
+		if info.scope() != s.now.scope() {
+			return errors.New("an unfinished backup of another cluster, token, --bucket, --prefix or --r is in the way; " +
+				"finish it, or give --restart to discard it")
 		}
 		if info.Region != s.region {
 			return errors.New("an unfinished backup that has read other regions is in the way; finish it with the same --url and --r, or give --restart to discard it")
@@ -145,10 +191,8 @@ func (s *saver) resume(ctx context.Context, store Store) error {
 	return store.Truncate(ctx, s.info.last.Part, s.info.Size)
 }
 
-func (s *saver) writeCatalogue(ctx context.Context) (err error) {
-	if s.info.Catalogue, err = s.catalogue(ctx); err != nil {
-		return err
-	}
+func (s *saver) writeCatalogue(ctx context.Context) error {
+	s.info.Catalogue = s.now
 	if err := appendLine(&s.lines, s.info.Catalogue); err != nil {
 		return err
 	}
@@ -158,7 +202,7 @@ func (s *saver) writeCatalogue(ctx context.Context) (err error) {
 
 func (s *saver) endPart(ctx context.Context) error {
 	s.next.Part++
-	part, err := pack(s.packer, &s.lines, s.next)
+	part, err := s.info.packNext(s.packer, &s.lines, &s.next)
 	if err == nil {
 		err = s.target.Append(ctx, s.next.Part, part)
 	}
@@ -174,6 +218,7 @@ func (s *saver) endPart(ctx context.Context) error {
 type page struct {
 	bucket  string
 	entries []client.Entry
+	next    string // the key after which the next page begins; empty: the bucket ends
 }
 
 // list yields the keys after the position from, page by page.
@@ -196,7 +241,7 @@ func (s *saver) list(ctx context.Context, from trailer, values bool, yield func(
 			if err != nil {
 				return fmt.Errorf("bucket %s: %w", b.Name, err)
 			}
-			if err := yield(page{b.Name, p.Entries}); err != nil {
+			if err := yield(page{b.Name, p.Entries, p.Next}); err != nil {
 				return err
 			}
 			opt.After, more = p.Next, p.Next != ""
@@ -205,17 +250,24 @@ func (s *saver) list(ctx context.Context, from trailer, values bool, yield func(
 	return nil
 }
 
-// writeKeys writes the remaining keys and the last part. It reads one page ahead.
-func (s *saver) writeKeys(ctx context.Context) error {
-	from, total := s.next, s.info.Keys
-	err := s.list(ctx, from, false, func(p page) error {
+// count passes the number of all keys to Begin. p is the page that was written last.
+func (s *saver) count(ctx context.Context, p page) error {
+	total := s.next.Total.Keys
+	err := s.list(ctx, trailer{Bucket: p.bucket, After: []byte(p.next)}, false, func(p page) error {
 		total += int64(len(p.entries))
 		return nil
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		s.Begin(total)
 	}
-	s.Begin(total)
+	return err
+}
+
+// writeKeys writes the remaining keys and the last part. It reads one page ahead.
+// A listing costs each node a look at every partition, however small the bucket is. So the keys are counted only from the
+// first bucket on that needs a second page.
+func (s *saver) writeKeys(ctx context.Context) error {
+	from, uncounted := s.next, !s.NoCount
 	pages := make(chan page)
 	group, running := errgroup.WithContext(ctx)
 	group.Go(func() error {
@@ -236,6 +288,12 @@ func (s *saver) writeKeys(ctx context.Context) error {
 				return err
 			}
 			s.Progress(s.next.Total)
+			if uncounted && p.next != "" {
+				uncounted = false
+				if err := s.count(running, p); err != nil {
+					return err
+				}
+			}
 			if err := pace.wait(running, s.next.Total.Bytes-from.Total.Bytes); err != nil {
 				return err
 			}
@@ -243,6 +301,9 @@ func (s *saver) writeKeys(ctx context.Context) error {
 		return nil
 	})
 	if err := group.Wait(); err != nil {
+		return err
+	}
+	if err := s.checkEmpty(); err != nil {
 		return err
 	}
 	if s.lines.Len() > 0 {
@@ -260,17 +321,23 @@ func (s *saver) writePage(ctx context.Context, p page) error {
 		if len(r.Values) == 0 {
 			continue
 		}
-		if s.lines.Len() >= s.partBytes || s.lines.Len() > 0 && s.next.Bucket != p.bucket {
+		size := bulk.ValueBytes(r.Values)
+		large := size > partBytes // gets a part of its own, so that it has all the room
+		if s.lines.Len() >= s.partBytes || s.lines.Len() > 0 && (large || s.next.Bucket != p.bucket) {
 			if err := s.endPart(ctx); err != nil {
 				return err
 			}
 		}
+		before := s.lines.Len()
 		if err := appendLine(&s.lines, objectOf(r)); err != nil {
 			return err
 		}
+		if s.sizes != nil && s.lines.Len()-before > smallLine {
+			s.sizes.add(r)
+		}
 		s.next.Bucket, s.next.After = p.bucket, []byte(e.Key)
 		s.next.Total.Keys++
-		s.next.Total.Bytes += bulk.ValueBytes(r.Values)
+		s.next.Total.Bytes += size
 	}
 	return nil
 }

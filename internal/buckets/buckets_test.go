@@ -13,10 +13,12 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/dunlindb/dunlin/internal/spread/testnet"
+	"github.com/dunlindb/dunlin/internal/proof/testnet"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
+
+var errDisk = errors.New("the disk fails")
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -51,7 +53,7 @@ func (w *world) restart(i int) {
 	n, d := w.node(i), w.Deps(i)
 	var err error
 	n.Registry, err = New(Deps{
-		Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Log: d.Log,
+		Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Members: d.Members, Log: d.Log,
 		Holding: func() []string { return n.holds },
 		Stamp:   func() vclock.Stamp { return n.hlc.Next(time.Now().UnixMilli() + n.ahead) },
 	})
@@ -110,6 +112,26 @@ func TestSetReachesAll(t *testing.T) {
 	}
 	if !w.agreed() || !slices.Equal(w.node(4).Names(), []string{"b"}) {
 		t.Error("the nodes do not agree")
+	}
+}
+
+func TestATypeIsMissingAtMembersThatAreCutOff(t *testing.T) {
+	w := newWorld(t, 4)
+	w.Cut(true, 3, 4)
+	for _, name := range []string{"counter", "counter", "", ""} {
+		if missing := w.node(1).set(t, "b", Patch{Type: &name}); !slices.Equal(missing, []ring.NodeID{{3}, {4}}) {
+			t.Errorf("type %q: missing %v", name, missing)
+		}
+	}
+	if missing := w.node(1).set(t, "b", Patch{TTL: new(time.Hour)}); len(missing) > 0 {
+		t.Errorf("ttl: missing %v", missing)
+	}
+	if missing, err := w.node(1).SetLive(t.Context(), "b", Patch{Type: new("")}); len(missing) > 0 || err != nil {
+		t.Errorf("SetLive: missing %v, %v", missing, err)
+	}
+	w.Heal()
+	if missing := w.node(1).set(t, "b", Patch{Type: new("set")}); len(missing) > 0 || w.node(4).Get("b").Type != "set" {
+		t.Errorf("after the cut: missing %v, type %q", missing, w.node(4).Get("b").Type)
 	}
 }
 
@@ -228,8 +250,8 @@ func TestRestart(t *testing.T) {
 	if got := w.node(2).Sync(t.Context()); got != 1 || w.node(2).Get("b").R != "1" {
 		t.Errorf("after a sync with %d peers: %+v", got, w.node(2).Get("b"))
 	}
-	w.Disk(2).Err = testnet.ErrCut
-	if _, err := New(w.node(2).deps); !errors.Is(err, testnet.ErrCut) {
+	w.Disk(2).Err = errDisk
+	if _, err := New(w.node(2).deps); !errors.Is(err, errDisk) {
 		t.Errorf("a disk that cannot be read: %v", err)
 	}
 }
@@ -307,8 +329,8 @@ func TestSetRefuses(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	w.Disk(1).Err = testnet.ErrCut
-	if _, err := n.Set(t.Context(), "b", Patch{R: new("1")}); !errors.Is(err, testnet.ErrCut) {
+	w.Disk(1).Err = errDisk
+	if _, err := n.Set(t.Context(), "b", Patch{R: new("1")}); !errors.Is(err, errDisk) {
 		t.Errorf("a disk that fails: %v", err)
 	}
 	if n.Get("b") != (Properties{}) || len(n.Names()) != 0 {

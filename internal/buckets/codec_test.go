@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/crdt"
+	"github.com/dunlindb/dunlin/internal/proof/testnet"
 	"github.com/dunlindb/dunlin/internal/spread"
-	"github.com/dunlindb/dunlin/internal/spread/testnet"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -25,6 +25,9 @@ const goldenSession = "9902a16201c41001000000000000000000000000000000a131a0c200c
 
 // goldenType is a record of version 3.
 const goldenType = "9a03a16201c41001000000000000000000000000000000a131a0c200c2a3736574"
+
+// goldenChanges is a record of version 4.
+const goldenChanges = "9b04a16201c41001000000000000000000000000000000a131a0c200c2a3736574ce006ddd00"
 
 func TestGoldenRecord(t *testing.T) {
 	want := record{"carts", Properties{
@@ -80,6 +83,7 @@ func TestMessagesStay(t *testing.T) {
 // A property that a record leaves out is lost when a node restarts, and never reaches another node.
 func TestEveryPropertyIsStored(t *testing.T) {
 	want := record{"b", Properties{R: "1", W: "all", LastWriteWins: true, TTL: time.Hour, Session: true, Version: Version{Stamp: 1, Node: ring.NodeID{1}}}}
+	want.Changes = MinChanges
 	typed := want
 	typed.LastWriteWins, typed.Type = false, crdt.Document // they exclude each other
 	properties := reflect.ValueOf(want.Properties)
@@ -112,15 +116,20 @@ func TestRecordsOfOtherVersions(t *testing.T) {
 	if got := hex.EncodeToString(plain.Bytes()); got != goldenType {
 		t.Errorf("with a type: %s", got)
 	}
+	plain.Changes = MinChanges
+	if got := hex.EncodeToString(plain.Bytes()); got != goldenChanges {
+		t.Errorf("with changes: %s", got)
+	}
 	later := append(plain.Bytes(), 0xc3)
-	later[0], later[1] = 0x9b, 4
+	later[0], later[1] = 0x9c, 5
 	if r, err := parseRecord(later); err == nil {
 		t.Errorf("a later version is read as %+v", r)
 	}
 }
 
 func TestNewPropertiesWaitForAllMembers(t *testing.T) {
-	for feature, patch := range map[Feature]Patch{Sessions: {Session: new(true)}, Types: {Type: new("set")}} {
+	patches := map[Feature]Patch{Sessions: {Session: new(true)}, Types: {Type: new("set")}, Feeds: {Changes: new(MinChanges)}}
+	for feature, patch := range patches {
 		older := map[Feature][]ring.NodeID{feature: {{3}, {2}}}
 		d := testnet.New(1).Deps(1)
 		g, err := New(Deps{
@@ -134,11 +143,11 @@ func TestNewPropertiesWaitForAllMembers(t *testing.T) {
 		if _, err := g.Set(t.Context(), "b", patch); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "n2, n3") || len(g.Names()) > 0 {
 			t.Errorf("%s with older members: %v", feature, err)
 		}
-		if _, err := g.Set(t.Context(), "b", Patch{Session: new(false), Type: new("")}); err != nil {
+		if _, err := g.Set(t.Context(), "b", Patch{Session: new(false), Type: new(""), Changes: new(time.Duration)}); err != nil {
 			t.Errorf("%s switched off: %v", feature, err)
 		}
 		clear(older)
-		if _, err := g.Set(t.Context(), "b", patch); err != nil || !g.Get("b").Session && g.Get("b").Type == "" {
+		if _, err := g.Set(t.Context(), "b", patch); err != nil || len(g.Names()) == 0 {
 			t.Errorf("%s: %v", feature, err)
 		}
 	}
@@ -152,7 +161,7 @@ func TestNewPropertiesLeaveAnOlderProgramTheRest(t *testing.T) {
 	d := w.Deps(1)
 	present, err := New(Deps{
 		Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Stamp: func() vclock.Stamp { return 1 },
-		Lacking: func(f Feature) []ring.NodeID {
+		Outdated: func(f Feature) []ring.NodeID {
 			if slices.Contains(lacks, f) {
 				return d.Alive()
 			}
@@ -163,20 +172,48 @@ func TestNewPropertiesLeaveAnOlderProgramTheRest(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.Serve(1, present.Handlers())
-	if missing, err := present.Set(t.Context(), "b", Patch{Session: new(true), Type: new("set"), R: new("all")}); err != nil || len(missing) > 0 {
+	patch := Patch{Session: new(true), Type: new("set"), R: new("all"), Changes: new(MaxChanges)}
+	if missing, err := present.Set(t.Context(), "b", patch); err != nil || len(missing) > 0 {
 		t.Fatalf("missing %v, %v", missing, err)
 	}
 	w.Disk(2).Data = map[string][]byte{} // the older program cannot read what the present one had stored
-	for _, lacks = range [][]Feature{{Sessions, Types}, {Types}, nil} {
+	for _, lacks = range [][]Feature{{Sessions, Types, Feeds}, {Types, Feeds}, {Feeds}, nil} {
 		w.restart(2)
 		w.node(2).Sync(t.Context())
 		if got := w.node(2).Get("b"); got.R != "all" || got.Session == slices.Contains(lacks, Sessions) || (got.Type == "") != slices.Contains(lacks, Types) {
 			t.Errorf("a member without %v has %+v", lacks, got)
 		}
+		if got := w.node(2).Get("b"); (got.Changes == 0) != slices.Contains(lacks, Feeds) {
+			t.Errorf("a member without %v has %+v", lacks, got)
+		}
 		present.Sync(t.Context())
-		if got := present.Get("b"); !got.Session || got.Type != crdt.Set {
+		if got := present.Get("b"); !got.Session || got.Changes == 0 || got.Type != crdt.Set {
 			t.Errorf("beside a member without %v, the others have %+v", lacks, got)
 		}
+	}
+}
+
+// A new member restarts, and asks for the properties before gossip has told of its new start. It serves with what it gets.
+func TestARestartedMemberGetsAllProperties(t *testing.T) {
+	w := newWorld(t, 2)
+	var unconfirmed []ring.NodeID
+	d := w.Deps(1)
+	present, err := New(Deps{
+		Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Stamp: func() vclock.Stamp { return 1 },
+		Lacking: func(Feature) []ring.NodeID { return unconfirmed }, Outdated: func(Feature) []ring.NodeID { return nil },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Serve(1, present.Handlers())
+	if _, err := present.Set(t.Context(), "b", Patch{Type: new("set"), Changes: new(MaxChanges)}); err != nil {
+		t.Fatal(err)
+	}
+	w.Disk(2).Data, unconfirmed = map[string][]byte{}, d.Alive()
+	w.restart(2)
+	w.node(2).Sync(t.Context())
+	if got := w.node(2).Get("b"); got.Type != crdt.Set || got.Changes != MaxChanges {
+		t.Errorf("the member has %+v", got)
 	}
 }
 
@@ -188,6 +225,7 @@ func TestWordsOfRegionsAndOlderPrograms(t *testing.T) {
 	present, err := New(Deps{
 		Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Stamp: func() vclock.Stamp { return 1 },
 		Lacking: func(Feature) []ring.NodeID { return older }, Name: func(ring.NodeID) string { return "n2" },
+		Outdated: func(Feature) []ring.NodeID { return older },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/spread/testnet"
+	"github.com/dunlindb/dunlin/internal/proof/testnet"
 	"github.com/dunlindb/dunlin/ring"
 )
 

@@ -7,8 +7,10 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/spread"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -20,6 +22,8 @@ type Deps struct {
 	Store spread.Store
 	Peers spread.Caller
 	Alive func() []ring.NodeID // the live members, without Self
+	// Members returns all members, without Self. Nil: the live ones are all.
+	Members func() []ring.NodeID
 	// Holding returns the names of the buckets in which this node has, or had, keys. Nil: none.
 	Holding func() []string
 	// Stamp is a fresh reading of the node's hybrid logical clock.
@@ -27,8 +31,14 @@ type Deps struct {
 	Log   *slog.Logger // nil: slog.Default
 	// Lacking returns the members, live or not, whose program is not known to have a feature. Nil: all have all.
 	Lacking func(Feature) []ring.NodeID
+	// Outdated returns the members whose latest known program lacks a feature. Only they are sent records without it: a member that
+	// has just restarted is among those of Lacking, and would serve without the property. Nil: none.
+	Outdated func(Feature) []ring.NodeID
 	// Name returns the name of a member. It is required with Lacking.
 	Name func(ring.NodeID) string
+	// Followed is told Properties.Changes of all buckets that have it: before New returns, and before any change is shown or confirmed.
+	// Nil: nobody wants to know.
+	Followed func(map[string]time.Duration)
 }
 
 // Feature is a property, or a value of one, that older programs cannot read.
@@ -38,6 +48,7 @@ type Feature string
 const (
 	Sessions Feature = "session"
 	Types    Feature = "type"
+	Feeds    Feature = "changes"
 	Regions  Feature = "regions" // the values local and each of r and w
 )
 
@@ -46,6 +57,10 @@ func (d Deps) lacking(f Feature) []ring.NodeID {
 		return nil
 	}
 	return d.Lacking(f)
+}
+
+func (d Deps) outdated(f Feature, member ring.NodeID) bool {
+	return d.Outdated != nil && slices.Contains(d.Outdated(f), member)
 }
 
 // require returns an *InvalidError that names the members which lack the feature that a property needs, if there are any.
@@ -66,7 +81,8 @@ func (d Deps) require(f Feature, property string) error {
 }
 
 const (
-	metaPrefix = "bucket/"
+	metaPrefix  = "bucket/"
+	wholePrefix = "bucket-whole/" // for records that release 0.3 cannot read
 	// maxKnown bounds what peers can make a node hold. It is above MaxBuckets, which bounds only what clients add:
 	// the two sides of a cut may each have added that many, and nodes must converge nevertheless.
 	maxKnown = 2 * MaxBuckets
@@ -83,20 +99,38 @@ func New(d Deps) (*Registry, error) {
 	if d.Stamp == nil {
 		return nil, errors.New("bucket properties: a dependency is missing")
 	}
-	table, err := spread.New(spread.Deps{Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Log: d.Log}, spread.Kind[record]{
+	node := spread.Deps{Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Members: d.Members, Log: d.Log}
+	table, err := spread.New(node, spread.Kind[record]{
 		What: "bucket properties", Stored: metaPrefix, Endpoints: "buckets.", Most: maxKnown, Parse: parseRecord, Merge: newest,
+		Changed: d.tellFollowed, Downgrade: withoutChanges, StoredWhole: wholePrefix,
 		For: func(peer ring.NodeID, r record) record {
-			r.Session = r.Session && !slices.Contains(d.lacking(Sessions), peer)
-			if r.Type != "" && slices.Contains(d.lacking(Types), peer) {
+			r.Session = r.Session && !d.outdated(Sessions, peer)
+			if r.Type != "" && d.outdated(Types, peer) {
 				r.Type = ""
 			}
-			if (OfRegions(r.R) || OfRegions(r.W)) && slices.Contains(d.lacking(Regions), peer) {
-				r.R, r.W = withoutRegions(r.R), withoutRegions(r.W)
+			if r.Changes != 0 && d.outdated(Feeds, peer) {
+				r.Changes = 0
+			}
+			if (quorum.NamesRegions(r.R) || quorum.NamesRegions(r.W)) && d.outdated(Regions, peer) {
+				r.R, r.W = quorum.WithoutRegions(r.R), quorum.WithoutRegions(r.W)
 			}
 			return r
 		},
 	})
 	return &Registry{table, d}, err
+}
+
+func (d Deps) tellFollowed(all map[string]record) {
+	if d.Followed == nil {
+		return
+	}
+	keep := map[string]time.Duration{}
+	for name, r := range all {
+		if r.Changes != 0 {
+			keep[name] = r.Changes
+		}
+	}
+	d.Followed(keep)
 }
 
 // Handlers returns what answers the endpoints of this package.
@@ -132,10 +166,13 @@ func (g *Registry) Check(bucket string, patch Patch) error {
 	if err == nil && patch.Type != nil && p.Type != "" {
 		err = g.deps.require(Types, "type")
 	}
-	if err == nil && patch.R != nil && OfRegions(p.R) {
+	if err == nil && patch.Changes != nil && p.Changes != 0 {
+		err = g.deps.require(Feeds, "changes")
+	}
+	if err == nil && patch.R != nil && quorum.NamesRegions(p.R) {
 		err = g.deps.require(Regions, "r")
 	}
-	if err == nil && patch.W != nil && OfRegions(p.W) {
+	if err == nil && patch.W != nil && quorum.NamesRegions(p.W) {
 		err = g.deps.require(Regions, "w")
 	}
 	return err
@@ -144,11 +181,30 @@ func (g *Registry) Check(bucket string, patch Patch) error {
 // Set changes a bucket's properties: on this node's disk, then at every live member. It waits for them until ctx
 // ends, 5 s at most, and returns those that have not confirmed; they will pull the change later. Errors are ErrInvalid
 // (an *InvalidError), ErrTooMany, or the store's, and then nothing was changed.
+//
+// If the patch names the type, members that are down are missing, too: they may only be cut off, and take writes of another type.
+// That also holds if this node has that type already, so that a repeated request gets the same answer.
 func (g *Registry) Set(ctx context.Context, bucket string, patch Patch) (missing []ring.NodeID, err error) {
+	if patch.Type == nil {
+		return g.SetLive(ctx, bucket, patch)
+	}
 	if err := g.Check(bucket, patch); err != nil {
 		return nil, err
 	}
-	return g.Change(ctx, bucket, func(old record, known bool) (record, error) {
+	return g.Change(ctx, bucket, g.patching(bucket, patch))
+}
+
+// SetLive is Set, but it never counts the members that are down as missing.
+func (g *Registry) SetLive(ctx context.Context, bucket string, patch Patch) (missing []ring.NodeID, err error) {
+	if err := g.Check(bucket, patch); err != nil {
+		return nil, err
+	}
+	return g.ChangeLive(ctx, bucket, g.patching(bucket, patch))
+}
+
+// patching returns the function that makes a bucket's next record.
+func (g *Registry) patching(bucket string, patch Patch) func(record, bool) (record, error) {
+	return func(old record, known bool) (record, error) {
 		if n := len(g.All()); !known && n >= MaxBuckets {
 			return record{}, fmt.Errorf("%w: %d, at most %d", ErrTooMany, n, MaxBuckets)
 		}
@@ -156,5 +212,5 @@ func (g *Registry) Set(ctx context.Context, bucket string, patch Patch) (missing
 		// A change made here is newer than what is seen here, also when this clock is behind.
 		p.Version = Version{Stamp: max(g.deps.Stamp(), old.Version.Stamp+1), Node: g.deps.Self}
 		return record{bucket, p}, err
-	})
+	}
 }

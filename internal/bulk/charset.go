@@ -124,5 +124,5 @@ func notUTF8(text []byte) error {
 		}
 		at += size
 	}
-	return fmt.Errorf("%q is not UTF-8; save the file as UTF-8, or name its encoding: --restart --charset windows-1252", shorten(text[max(at-20, 0):]))
+	return fmt.Errorf("%q is not UTF-8; save the file as UTF-8, or name its encoding: --charset windows-1252", shorten(text[max(at-20, 0):]))
 }

@@ -3,9 +3,11 @@
 //
 // A Writer sends records in batches. It keeps the order of the writes of each key, repeats failed writes under the
 // same Idempotency-Key, and holds a bounded number of bytes. It owns one goroutine for each concurrent request; Close
-// waits for them.
+// waits for them. Before a write that depends on what a key holds, it reads every replica, or a majority if one is away.
 //
 // An Import reads NDJSON, JSON or a table and gives the records to a Writer. It stores what the input says, or names
-// what it leaves out. Its state file counts a record only after the record has its result, so a run can be killed at any
-// time. Export writes a bucket in a form that an Import reads back byte for byte.
+// what it leaves out. Each run compares the whole input with the keys, so a run can be killed at any time, and no record
+// of earlier progress is trusted.
+//
+// Export writes a bucket in a form that an Import reads back byte for byte.
 package bulk

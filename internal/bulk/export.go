@@ -29,6 +29,7 @@ type ExportOptions struct {
 	CSV           bool // otherwise NDJSON
 	ByteOrderMark bool // some spreadsheets need one to recognise UTF-8
 	Prefix        string
+	R             string        // as in client.List; empty: the bucket's, and at least a majority
 	Timeout       time.Duration // a node's time limit for one page; 0: its default
 	Siblings      Siblings
 
@@ -38,7 +39,16 @@ type ExportOptions struct {
 
 // Export writes the keys of a bucket to out, in byte order and in a form that an Import reads back byte for byte. It is
 // no snapshot: a key that changes meanwhile is written as the listing found it.
-func Export(ctx context.Context, b *client.Bucket, out io.Writer, opt ExportOptions) error {
+func Export(ctx context.Context, c *client.Client, bucket string, out io.Writer, opt ExportOptions) error {
+	if opt.R == "" {
+		kind, err := askKind(ctx, c, bucket, nil)
+		if err != nil {
+			return err
+		}
+		if kind.readsFew {
+			opt.R = kind.majority
+		}
+	}
 	text := bufio.NewWriterSize(out, 64<<10) // keeps its first error
 	if opt.ByteOrderMark {
 		text.WriteString(byteOrderMark)
@@ -48,7 +58,8 @@ func Export(ctx context.Context, b *client.Bucket, out io.Writer, opt ExportOpti
 		text.WriteString(csvHeader)
 		write = writeRows
 	}
-	for e, err := range b.All(ctx, client.List{Prefix: opt.Prefix, Values: true, Timeout: opt.Timeout}) {
+	list := client.List{Prefix: opt.Prefix, R: opt.R, Values: true, Timeout: opt.Timeout}
+	for e, err := range c.Bucket(bucket).All(ctx, list) {
 		if err != nil {
 			return err
 		}
@@ -74,12 +85,12 @@ func Export(ctx context.Context, b *client.Bucket, out io.Writer, opt ExportOpti
 // LiveValues returns the values of a listed key, with the newest last.
 func LiveValues(e client.Entry) (values []Value) {
 	if len(e.Siblings) == 0 {
-		return []Value{{e.Value, e.ContentType, e.ContentEncoding, e.Expires}}
+		return []Value{{Bytes: e.Value, ContentType: e.ContentType, ContentEncoding: e.ContentEncoding, Expires: e.Expires}}
 	}
 	slices.SortStableFunc(e.Siblings, func(x, y client.Sibling) int { return x.Modified.Compare(y.Modified) })
 	for _, s := range e.Siblings {
 		if !s.Deleted {
-			values = append(values, Value{s.Value, s.ContentType, s.ContentEncoding, s.Expires})
+			values = append(values, Value{Bytes: s.Value, ContentType: s.ContentType, ContentEncoding: s.ContentEncoding, Expires: s.Expires})
 		}
 	}
 	return values
@@ -109,11 +120,11 @@ func instant(t time.Time) string {
 }
 
 type valueJSON struct {
-	Value           string `json:"value"`
-	Encoding        string `json:"encoding,omitempty"`
-	ContentType     string `json:"content_type"`
-	ContentEncoding string `json:"content_encoding,omitempty"`
-	Expires         string `json:"expires,omitempty"`
+	Value           string  `json:"value"`
+	Encoding        string  `json:"encoding,omitempty"`
+	ContentType     string  `json:"content_type"`
+	ContentEncoding string  `json:"content_encoding,omitempty"`
+	Expires         *string `json:"expires"` // null keeps an import from applying the bucket's ttl
 }
 
 // writeJSON writes a key as one line. Siblings that may be too long for one get a line each.
@@ -135,7 +146,11 @@ func writeJSON(out *bufio.Writer, key []byte, values []Value) error {
 		line.Key, line.Encoding = string(text), encoding
 		for _, v := range part {
 			text, encoding := encode(v.Bytes, !isText(v.Bytes))
-			line.Siblings = append(line.Siblings, valueJSON{string(text), encoding, v.ContentType, v.ContentEncoding, instant(v.Expires)})
+			value := valueJSON{string(text), encoding, v.ContentType, v.ContentEncoding, nil}
+			if !v.Expires.IsZero() {
+				value.Expires = new(instant(v.Expires))
+			}
+			line.Siblings = append(line.Siblings, value)
 		}
 		if len(part) == 1 {
 			line.valueJSON, line.Siblings = &line.Siblings[0], nil

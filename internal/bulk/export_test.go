@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"encoding/csv"
 	"fmt"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,11 +23,11 @@ var awkward = []string{
 	"=1+1", "+1", "-1", "-1+1", "@a", "\t=1", " =1", "a;=1", "'=1", "\xf8\x01", "\xff", "a,b", "sep=;",
 }
 
-func export(t *testing.T, b *client.Bucket, opt ExportOptions) string {
+func export(t *testing.T, c *client.Client, bucket string, opt ExportOptions) string {
 	t.Helper()
 	var out bytes.Buffer
 	opt.Written = func(string) {}
-	if err := Export(t.Context(), b, &out, opt); err != nil {
+	if err := Export(t.Context(), c, bucket, &out, opt); err != nil {
 		t.Fatal(err)
 	}
 	return out.String()
@@ -36,7 +37,7 @@ func export(t *testing.T, b *client.Bucket, opt ExportOptions) string {
 func importText(t *testing.T, c *client.Client, bucket, text string) Progress {
 	t.Helper()
 	im, err := OpenImport(ImportOptions{
-		Source: keyValue, Input: strings.NewReader(text), Size: -1, Bucket: bucket,
+		Source: keyValue, Input: strings.NewReader(text), Bucket: bucket, Writer: WriterOptions{Existing: NoSiblings},
 		Note: func(text string) { t.Error(text) }, Refused: func(at string, err error) { t.Errorf("%s: %v", at, err) },
 	})
 	if err == nil {
@@ -76,7 +77,7 @@ func TestImportReadsBackWhatExportWrites(t *testing.T) {
 	}
 	for to, opt := range map[string]ExportOptions{"ndjson": {}, "csv": {CSV: true}, "excel": {CSV: true, ByteOrderMark: true}} {
 		opt.Siblings = AllSiblings
-		text := export(t, c.Bucket("from"), opt)
+		text := export(t, c, "from", opt)
 		importText(t, c, to, text)
 		if again := importText(t, c, to, text); again.Acked != 0 || again.Unchanged != again.Records {
 			t.Errorf("%s, again: %+v", to, again)
@@ -95,12 +96,32 @@ func TestCountersSetsAndDocumentsAreCopied(t *testing.T) {
 		}
 		importText(t, c, kind, `{"key":"k","value":`+value+"}")
 		for _, asCSV := range []bool{true, false} {
-			to, text := fmt.Sprint(kind, "-", asCSV), export(t, c.Bucket(kind), ExportOptions{CSV: asCSV})
+			to, text := fmt.Sprint(kind, "-", asCSV), export(t, c, kind, ExportOptions{CSV: asCSV})
 			importText(t, c, to, text)
-			if again := importText(t, c, to, text); again.Unchanged != 1 {
+			if again := importText(t, c, to, text); again.Acked != 1 {
 				t.Errorf("%s, again: %+v", to, again)
 			}
 			wantTexts(t, c.Bucket(to), map[string]string{"k": value})
+		}
+	}
+}
+
+func TestExportHearsAtLeastAMajority(t *testing.T) {
+	c := testnode.Start(t)
+	for _, test := range []struct{ ofBucket, given, want string }{{"1", "", "quorum"}, {`"all"`, "", ""}, {"1", "one", "one"}} {
+		got := "no listing"
+		three := throughProxy(t, c, func(w http.ResponseWriter, r *http.Request, _ []byte, node http.Handler) {
+			switch r.URL.Path {
+			case "/buckets/b":
+				fmt.Fprintf(w, `{"n":3,"r":%s}`, test.ofBucket)
+				return
+			case "/kv/b":
+				got = r.URL.Query().Get("r")
+			}
+			node.ServeHTTP(w, r)
+		})
+		if export(t, three, "b", ExportOptions{R: test.given}); got != test.want {
+			t.Errorf("%+v: r=%s", test, got)
 		}
 	}
 }

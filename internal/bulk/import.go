@@ -19,18 +19,16 @@ import (
 const (
 	savePause = time.Second
 	drainTime = 5 * time.Second // for the queued writes after an interrupt
-	maxAhead  = 1 << 16         // records that may be read beyond an unfinished one
 )
 
 // ImportOptions describe an import. Errors name them by the flags of dunlin import.
 type ImportOptions struct {
 	Source
 	Input io.Reader
-	Size  int64 // of Input in bytes; -1: unknown
 
 	Cluster string // names the cluster in the state file
 	Bucket  string
-	Writer  WriterOptions // the import sets Existing and Empty
+	Writer  WriterOptions // the import sets Empty
 
 	State   string // file for the progress; empty: none
 	Restart bool   // ignore the progress in State
@@ -42,66 +40,60 @@ type ImportOptions struct {
 	Refused func(at string, err error)
 }
 
-// Progress says how far an import is.
+// Progress says how far a run is.
 type Progress struct {
-	Records, Failed int64 // finished and refused, earlier runs included
-	Offset          int64 // bytes of the input that are finished, earlier runs included
+	Records int64 // that are finished
+	Done    int64 // bytes of the input whose records are finished
+	Bytes   int64 // of the values that were written
 
-	Acked, Unchanged, Expired int64 // records of this run
-	Bytes                     int64 // of the values that this run has written
+	Acked, Unchanged, Kept, Expired, Failed int64 // records by their result
+	Conflicts                               int64 // failed records whose key holds another value
+	Unread                                  int64 // failed records whose key an absent replica may hold
+
+	Siblings   int64  // stored or unchanged records whose key holds other values, too
+	SiblingKey string // of one of them
 }
 
-// Import is one run that writes the records of an input to a bucket. It writes a value unless the key holds it already.
+// Import is one run that writes the records of an input to a bucket.
 type Import struct {
 	opt    ImportOptions
 	source *source
 	reader recordReader
 
-	mu      sync.Mutex // guards all below
-	room    *sync.Cond // signals that state.Through has advanced
-	state   *state
-	run     Progress // the counts of this run
-	acked   *os.File // nil without opt.Acked
-	ackText *bufio.Writer
+	resumed bool  // an earlier run was stopped
+	earlier int64 // its state.Through
+
+	mu       sync.Mutex // guards all below
+	state    state
+	progress Progress
+	dropped  bool           // the user has the note about dropped siblings
+	last     int64          // number of the record that was read last
+	pending  map[int64]bool // numbers of the records that wait for their result
+	acked    *os.File       // nil without opt.Acked
+	ackText  *bufio.Writer
 }
 
-// OpenImport reads the progress of earlier runs and passes over the records that they have finished.
+// OpenImport reads the state of an earlier run, and recognises the format of the input.
 func OpenImport(opt ImportOptions) (_ *Import, err error) {
-	im := &Import{opt: opt, source: &source{Source: opt.Source}}
-	im.room = sync.NewCond(&im.mu)
-	if im.state, err = readState(opt); err != nil {
+	im := &Import{opt: opt, source: &source{Source: opt.Source}, pending: map[int64]bool{}}
+	if im.state, im.resumed, err = readState(opt); err != nil {
 		return nil, err
 	}
+	im.earlier = im.state.Through
 	if im.reader, err = im.source.open(opt.Input); err != nil {
 		return nil, err
-	}
-	if err := im.state.skip(im.reader); err != nil {
-		return nil, err
-	}
-	if im.Complete() {
-		return im, nil
 	}
 	return im, im.save()
 }
 
-// Complete reports whether earlier runs have finished the input. Call it before Run.
-func (im *Import) Complete() bool { return im.state.complete() }
-
-// ResumesAfter names the place up to which earlier runs have finished the input, or returns "". Call it before Run.
-func (im *Import) ResumesAfter() string {
-	if im.state.Through == 0 {
-		return ""
-	}
-	return im.reader.at().String()
-}
+// Resumes reports whether an earlier run has finished a part of the input.
+func (im *Import) Resumes() bool { return im.earlier > 0 }
 
 // Progress returns the counts so far. It is safe for concurrent use.
 func (im *Import) Progress() Progress {
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	p, st := im.run, im.state
-	p.Records, p.Failed, p.Offset = st.Through+int64(len(st.Done))-st.Blank, st.Failed, st.Offset
-	return p
+	return im.progress
 }
 
 // Run writes records until the input ends, a write fails for good, or ctx ends. In the last case, queued writes get a few
@@ -118,7 +110,7 @@ func (im *Import) Run(ctx context.Context, c *client.Client) (err error) {
 	defer stopWriting()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(drainTime, stopWriting) })()
 	opt := im.opt.Writer
-	opt.Existing, opt.Empty = AddMissing, isEmpty(ctx, c.Bucket(im.opt.Bucket))
+	opt.Empty = isEmpty(ctx, c.Bucket(im.opt.Bucket))
 	w := NewWriter(writing, c, opt)
 
 	reading, stopReading := context.WithCancel(ctx)
@@ -144,6 +136,7 @@ func (im *Import) Run(ctx context.Context, c *client.Client) (err error) {
 	case err == nil:
 		err = readErr
 	}
+	im.state.Complete = err == nil
 	return errors.Join(err, im.save())
 }
 
@@ -151,7 +144,7 @@ func (im *Import) Run(ctx context.Context, c *client.Client) (err error) {
 func isEmpty(ctx context.Context, b *client.Bucket) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	page, err := b.List(ctx, client.List{Limit: 1})
+	page, err := b.List(ctx, client.List{Limit: 1, R: "all"})
 	return err == nil && len(page.Entries) == 0 && page.Next == "" && !page.Degraded
 }
 
@@ -160,22 +153,22 @@ type line struct {
 	Record
 	number int64 // counts all records from 1, blank ones included
 	at     place
-	mark   mark
+	length int64 // in bytes, with the line end
+	digest string
 	blank  bool
 	notes  []string
 	err    error // a badRecord, or the fault that ends the input
 }
 
-// pump reads and parses the records from number first on. Nobody waits for it, because a read of a pipe cannot be
-// interrupted.
-func (im *Import) pump(ctx context.Context, first int64, out chan<- line) {
+// pump reads and parses the records. Nobody waits for it, because a read of a pipe cannot be interrupted.
+func (im *Import) pump(ctx context.Context, out chan<- line) {
 	defer close(out)
-	for number := first; ; number++ {
+	for number := int64(1); ; number++ {
 		text, length, err := im.reader.next()
 		if errors.Is(err, io.EOF) {
 			return
 		}
-		l := line{number: number, at: im.reader.at(), mark: mark{length, digest(text)}, err: err}
+		l := line{number: number, at: im.reader.at(), length: length, digest: digest(text), err: err}
 		if l.blank = err == nil && len(bytes.TrimSpace(text)) == 0; err == nil && !l.blank {
 			if l.Record, err = im.source.parse(text); err != nil {
 				l.Record, l.err = Record{}, badRecord{err}
@@ -198,90 +191,94 @@ func (im *Import) pump(ctx context.Context, first int64, out chan<- line) {
 	}
 }
 
-// feed gives the unfinished records to w.
+// feed gives the records to w.
 func (im *Import) feed(ctx context.Context, w *Writer) error {
-	defer context.AfterFunc(ctx, func() {
-		im.mu.Lock()
-		defer im.mu.Unlock()
-		im.room.Broadcast()
-	})()
-	last := im.state.Through
 	in := make(chan line)
-	go im.pump(ctx, last+1, in)
+	go im.pump(ctx, in)
 	for {
 		var l line
 		var more bool
 		select {
 		case l, more = <-in:
 		case <-ctx.Done():
-			return ctx.Err()
 		}
 		if !more {
-			im.mu.Lock()
-			im.state.Ended, im.state.Lines = ctx.Err() == nil, last
-			im.mu.Unlock()
-			return nil
+			return ctx.Err()
 		}
 		if l.err != nil && !isBadRecord(l.err) {
 			return InputError{fmt.Errorf("reading %s: %w (the rest of the file is not stored)", im.opt.Name, l.err)}
 		}
-		if last = l.number; !im.admit(ctx, l) {
+		if !im.admit(l) {
 			continue
 		}
-		l.Bucket, l.ID = im.opt.Bucket, fmt.Sprintf("%s\x00%s\x00%d\x00%s", im.state.Source, im.opt.Bucket, l.number, l.mark.digest)
-		l.Resent, l.Done = im.state.resumed, func(r Result) error { return im.finish(l, r) }
+		l.Bucket, l.ID = im.opt.Bucket, fmt.Sprintf("%s\x00%s\x00%d\x00%s", im.state.Source, im.opt.Bucket, l.number, l.digest)
+		l.Resent, l.Done = im.resumed && l.number > im.earlier, func(r Result) error { return im.finish(l, r) }
 		if err := w.Write(ctx, l.Record); err != nil {
 			return err
 		}
 	}
 }
 
-// admit waits until l is not too far ahead, and reports whether it is to be written. It finishes a record that is blank,
-// faulty, or finished by an earlier run.
-func (im *Import) admit(ctx context.Context, l line) bool {
+// admit reports whether l is to be written. It finishes a record that is blank or faulty.
+func (im *Import) admit(l line) bool {
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	for l.number > im.state.Through+maxAhead && ctx.Err() == nil {
-		im.room.Wait()
-	}
 	for _, note := range l.notes {
 		im.opt.Note(note)
 	}
+	im.last = l.number
 	switch {
-	case im.state.Done[l.number] == l.mark.digest:
 	case l.blank:
-		im.state.Blank++
+		im.progress.Done += l.length
+		return false
 	case l.err != nil:
-		im.state.Failed++
+		im.progress.Done += l.length
+		im.progress.Records++
+		im.progress.Failed++
 		im.opt.Refused(l.at.String(), l.err)
-	default:
-		return true
+		return false
 	}
-	im.state.finish(l.number, l.mark)
-	return false
+	im.pending[l.number] = true
+	return true
 }
 
 // finish counts the result of a record.
 func (im *Import) finish(l line, r Result) error {
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	im.run.Bytes += r.Bytes
-	switch r.Outcome {
-	case Stored:
-		im.run.Acked++
+	p := &im.progress
+	p.Bytes += r.Bytes
+	kept := r.Outcome == Unchanged && r.Others && im.opt.Writer.Existing == Keep
+	switch {
+	case r.Outcome == Stored:
+		p.Acked++
 		if err := im.logAck(l, r); err != nil {
 			return fmt.Errorf("--acked: %w", err)
 		}
-	case Unchanged:
-		im.run.Unchanged++
-	case Expired:
-		im.run.Expired++
-	case Refused:
-		im.state.Failed++
+	case kept:
+		p.Kept++
+	case r.Outcome == Unchanged:
+		p.Unchanged++
+	case r.Outcome == Expired:
+		p.Expired++
+	default:
+		if p.Failed++; errors.Is(r.Err, ErrOtherValue) {
+			p.Conflicts++
+		} else if errors.Is(r.Err, ErrReplicaAway) {
+			p.Unread++
+		}
 		im.opt.Refused(l.at.String(), r.Err)
 	}
-	im.state.finish(l.number, l.mark)
-	im.room.Broadcast()
+	if r.Others && !kept && r.Outcome != Refused {
+		p.Siblings, p.SiblingKey = p.Siblings+1, l.Key
+	}
+	if r.Dropped && !im.dropped {
+		im.dropped = true
+		im.opt.Note(fmt.Sprintf("%s: the bucket has no siblings, so only the newest value of a record is stored", l.at))
+	}
+	p.Done += l.length
+	p.Records++
+	delete(im.pending, l.number)
 	return nil
 }
 
@@ -315,5 +312,10 @@ func (im *Import) save() error {
 	if im.opt.State == "" {
 		return nil
 	}
+	through := im.last
+	for number := range im.pending {
+		through = min(through, number-1)
+	}
+	im.state.Through = max(through, im.earlier)
 	return im.state.write(im.opt.State)
 }

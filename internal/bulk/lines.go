@@ -55,6 +55,7 @@ type jsonReader struct {
 	dec    *json.Decoder
 	text   *bounded
 	array  bool
+	field  string // of the object that holds the array; empty: there is no such object
 	offset int64
 	number int64
 }
@@ -68,6 +69,43 @@ func newJSONReader(text io.Reader, array bool) (*jsonReader, error) {
 		}
 	}
 	return j, nil
+}
+
+// newListReader reads the array in a field of an object, as etcdctl and the AWS CLI print it.
+func newListReader(text io.Reader, field, name string) (*jsonReader, error) {
+	j, _ := newJSONReader(text, false) // it reads nothing yet
+	j.array, j.field = true, field
+	if first, _ := j.dec.Token(); first != json.Delim('{') {
+		return nil, fmt.Errorf("%s is no JSON object; leave --records out", name)
+	}
+	if found, err := j.findList(); err != nil {
+		return nil, fmt.Errorf("reading %s: %w", name, err)
+	} else if !found {
+		return nil, fmt.Errorf("%s has no field %q; --records names another", name, field)
+	}
+	return j, nil
+}
+
+// findList reads up to the beginning of the array in j.field, or else to the end of the object.
+func (j *jsonReader) findList() (found bool, err error) {
+	for {
+		name, err := j.dec.Token()
+		if errors.Is(err, io.EOF) {
+			return false, fmt.Errorf("the JSON object has no end: %w", io.ErrUnexpectedEOF)
+		}
+		if err != nil || name == json.Delim('}') {
+			return false, err
+		}
+		if name == j.field {
+			if first, _ := j.dec.Token(); first != json.Delim('[') {
+				return false, fmt.Errorf("field %q is no list; --records names another", j.field)
+			}
+			return true, nil
+		}
+		if err := j.dec.Decode(new(json.RawMessage)); err != nil {
+			return false, fmt.Errorf("field %q holds no valid JSON", name)
+		}
+	}
 }
 
 func (j *jsonReader) at() place { return place{"record", j.number} }
@@ -97,6 +135,13 @@ func (j *jsonReader) end() error {
 		return fmt.Errorf("the JSON array has no end: %w", io.ErrUnexpectedEOF)
 	} else if err != nil {
 		return err
+	}
+	if j.field != "" {
+		if again, err := j.findList(); err != nil {
+			return err
+		} else if again {
+			return fmt.Errorf("field %q is there twice", j.field)
+		}
 	}
 	if _, err := j.dec.Token(); !errors.Is(err, io.EOF) {
 		return errors.New("more follows behind the end of the JSON array")

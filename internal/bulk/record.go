@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 )
@@ -31,13 +32,7 @@ type fields map[string][]byte
 // fields picks the members out of a valid JSON object. Of other members that hold something, it leaves a note.
 func (s *source) fields(object []byte, valueField string) (fields, error) {
 	f := make(fields, 4)
-	name, named := "", false
-	for item := range items(object) {
-		if named = !named; named {
-			text, _, _ := scalarText(item) // a name that is no text matches no field
-			name = string(text)
-			continue
-		}
+	for name, item := range members(object) {
 		switch {
 		case s.Raw && name != s.KeyField && name != "key_encoding":
 		case name == s.KeyField || name == valueField || slices.Contains(describing, name):
@@ -45,11 +40,47 @@ func (s *source) fields(object []byte, valueField string) (fields, error) {
 				return nil, fmt.Errorf("field %q is there twice", name)
 			}
 			f[name] = item
+		case strings.HasPrefix(s.KeyField, name+".") || strings.HasPrefix(valueField, name+"."):
 		case !s.noted[name] && !slices.Contains(ofTheWrite, name) && string(item) != `""` && string(item) != "null":
 			s.note(shorten(name), "%q is not stored; --raw stores whole records", shorten(name))
 		}
 	}
+	for _, path := range []string{s.KeyField, valueField} {
+		if f[path] == nil && strings.Contains(path, ".") {
+			f[path] = lookUp(object, path)
+		}
+	}
+	f.assume("key_encoding", s.KeyEncoding)
+	f.assume("encoding", s.Encoding)
 	return f, nil
+}
+
+// assume gives an optional field a text, if it has none.
+func (f fields) assume(name, text string) {
+	if given, err := f.text(name); text != "" && given == "" && err == nil {
+		f[name] = appendString(nil, []byte(text))
+	}
+}
+
+// adaptToStore handles the records of etcd and Consul, which it recognises by their other fields.
+func (s *source) adaptToStore(object []byte, f fields) {
+	if s.Raw || s.ValueField != "value" && s.ValueField != "Value" || !s.noted["mod_revision"] && !s.noted["flags"] && !s.noted["Flags"] {
+		return
+	}
+	etcd := s.noted["mod_revision"] && s.ValueField == "value"
+	if etcd && f["value"] == nil && lookUp(object, "create_revision") != nil { // etcd leaves an empty value out
+		f["value"] = []byte(`""`)
+	}
+	text, isString, _ := scalarText(f[s.ValueField])
+	if !isString || s.noted["base64"] || f["encoding"] != nil && (!etcd || f["key_encoding"] != nil) {
+		return
+	}
+	switch _, err := base64.StdEncoding.AppendDecode(nil, text); {
+	case err == nil && etcd:
+		s.note("base64", "etcd exports keys and values in base64; to decode them, give --key-encoding base64 --encoding base64")
+	case err == nil:
+		s.note("base64", "Consul exports values in base64; to decode them, give --encoding base64")
+	}
 }
 
 // parse returns the key and the values of a record. They may share memory with text.
@@ -57,16 +88,24 @@ func (s *source) parse(text []byte) (r Record, err error) {
 	if !json.Valid(text) {
 		return r, fmt.Errorf("no JSON object: %w", json.Unmarshal(text, new(json.RawMessage)))
 	}
-	if bytes.TrimSpace(text)[0] != '{' {
+	object := bytes.TrimSpace(text)
+	if object[0] != '{' {
 		return r, fmt.Errorf("no JSON object, but %q", shorten(text))
 	}
-	f, err := s.fields(text, s.ValueField)
+	f, err := s.fields(object, s.ValueField)
 	if err != nil {
+		return r, err
+	}
+	if f[s.KeyField] == nil {
+		return r, fmt.Errorf("field %q holds no key%s", s.KeyField, s.findKey(object))
+	}
+	if err := s.checkKey(f[s.KeyField]); err != nil {
 		return r, err
 	}
 	if r.Key, err = f.key(s.KeyField); err != nil {
 		return r, err
 	}
+	s.adaptToStore(object, f)
 	switch {
 	case s.Raw && !utf8.Valid(text):
 		err = notUTF8(text)
@@ -142,13 +181,16 @@ func (s *source) siblings(list []byte) ([]Value, error) {
 
 // value reads a value and the optional fields that describe it.
 func (f fields) value(name string) (v Value, err error) {
-	raw, ok := f[name]
-	if !ok {
+	raw := f[name]
+	if raw == nil {
 		return v, fmt.Errorf("field %q is missing", name)
 	}
 	text, isString, err := scalarText(raw)
 	if err != nil {
 		return v, fmt.Errorf("field %q: %w", name, err)
+	}
+	if encoding, _ := f.text("encoding"); encoding == "base64" && string(raw) == "null" { // Go writes no bytes so
+		text = nil
 	}
 	var binary bool
 	switch v.Bytes, binary, err = f.decode(name, text, "encoding"); {
@@ -165,7 +207,8 @@ func (f fields) value(name string) (v Value, err error) {
 	return v, err
 }
 
-// describe applies the optional fields content_type, content_encoding and expires.
+// describe applies the optional fields content_type, content_encoding and expires. If expires is there and empty, the value
+// never expires.
 func (f fields) describe(v *Value) error {
 	given, err := f.text("content_type")
 	if err != nil {
@@ -178,13 +221,16 @@ func (f fields) describe(v *Value) error {
 		return err
 	}
 	expires, err := f.text("expires")
-	if err != nil || expires == "" {
+	if expires = strings.TrimSpace(expires); err != nil || expires == "" {
+		v.NoTTL = f["expires"] != nil
 		return err
 	}
-	if v.Expires, err = time.Parse(time.RFC3339Nano, expires); err != nil {
-		return fmt.Errorf("field \"expires\": %q is no time such as 2026-12-21T10:40:12Z", shorten(expires))
+	for _, zone := range []string{"Z07:00", "Z0700", "Z07"} { // databases write a blank for the T, and shorter offsets
+		if v.Expires, err = time.Parse("2006-01-02T15:04:05"+zone, strings.Replace(expires, " ", "T", 1)); err == nil {
+			return nil
+		}
 	}
-	return nil
+	return fmt.Errorf("field \"expires\": %q is no time such as 2026-12-21T10:40:12Z", shorten(expires))
 }
 
 // decode returns the bytes of the field name, whose encoding is in the field encodingField.
@@ -197,7 +243,7 @@ func (f fields) decode(name string, text []byte, encodingField string) (b []byte
 	case encoding != "base64":
 		return nil, false, fmt.Errorf("%s %q is unknown; use utf-8 or base64", encodingField, shorten(encoding))
 	}
-	if b, err = base64.StdEncoding.AppendDecode(nil, unguard(text)); err != nil {
+	if b, err = base64.StdEncoding.AppendDecode(nil, unguard(bytes.TrimSpace(text))); err != nil {
 		return nil, false, fmt.Errorf("field %q is not base64: %w", name, err)
 	}
 	return b, true, nil

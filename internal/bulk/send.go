@@ -26,9 +26,22 @@ const (
 	longestPause  = 2 * time.Second
 )
 
-// confirm is a put with If-None-Match: *, to a key that holds the value. A node acknowledges it if the value was written
-// under the same Idempotency-Key, and answers 412 otherwise. Batches have no conditions, so it is sent alone.
-const confirm = "confirm"
+// params are the parameters that a group of operations has in common, beside those of the WriterOptions.
+type params struct {
+	read   client.Read
+	strong bool // the bucket is strong, and takes no w or dw
+	noTTL  bool
+	// final, if not nil, reports whether a failure is the result of its operation, although it may pass.
+	final func(*client.Problem) bool
+}
+
+// settles reports whether err is the result of op, so that op is not repeated and other records can still be written.
+func (p params) settles(op client.Op, err error) bool {
+	problem, ok := errors.AsType[*client.Problem](err)
+	return ok && (concernsRecord(op, problem) || p.final != nil && p.final(problem))
+}
+
+var errDegraded = errors.New("too few replicas answered the read")
 
 // ErrGaveUp is matched by the error of a Writer that repeated an operation for longer than WriterOptions.GiveUp.
 var ErrGaveUp = errors.New("not acknowledged")
@@ -44,71 +57,97 @@ func lineBytes(op client.Op) int {
 	return max(size, len(op.Value)*4/3) + 2*len(op.Key) + len(op.Bucket) + len(op.ContentType) + 128
 }
 
-// send repeats operations on distinct keys until each has succeeded, found no key, or been refused for its own content.
-// Any other lasting failure is an error, and there are no results then.
-func (w *Writer) send(ops []client.Op) ([]client.Result, error) {
+// persist repeats try until it succeeds, fails for good, or WriterOptions.GiveUp has passed. Its error begins with what.
+func (w *Writer) persist(what string, try func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(w.ctx, w.opt.GiveUp)
+	defer cancel()
+	var last error
+	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+		err := try(ctx)
+		if err == nil {
+			return nil
+		}
+		if ctx.Err() == nil && !mayPass(err) {
+			return fmt.Errorf("%s: %w", what, err)
+		}
+		if _, answered := errors.AsType[*client.Problem](err); answered || last == nil || ctx.Err() == nil {
+			last = err
+		}
+		select {
+		case <-time.After(pause/2 + rand.N(pause)):
+		case <-ctx.Done():
+			return fmt.Errorf("%s: %w within %s (--give-up): %w", what, ErrGaveUp, w.opt.GiveUp, last)
+		}
+	}
+}
+
+// send repeats operations on distinct keys of one bucket until each has succeeded, found no key, or been refused for its
+// own content. Any other lasting failure is an error, and there are no results then.
+func (w *Writer) send(ops []client.Op, p params) ([]client.Result, error) {
 	if len(ops) == 0 {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(w.ctx, w.opt.GiveUp)
-	defer cancel()
+	p.read.Timeout, p.read.NoType = w.opt.Timeout, w.opt.NoType
 	results := make([]client.Result, len(ops))
 	open := make([]int, len(ops)) // index in results of each of ops
 	for i := range open {
 		open[i] = i
 	}
 	var last error
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
-		answers, failures := w.attempt(ctx, ops)
-		var again []client.Op
-		for i, op := range ops {
-			switch err := failures[i]; {
-			case err == nil || concernsRecord(op, err):
-				results[open[i]] = answers[i]
-			case ctx.Err() == nil && !mayPass(err):
-				return nil, fmt.Errorf("key %q: %w", op.Key, err)
-			default:
-				if _, answered := errors.AsType[*client.Problem](err); answered || last == nil || ctx.Err() == nil {
-					last = err
-				}
-				open[len(again)], again = open[i], append(again, op)
-			}
-		}
-		if ops = again; len(ops) == 0 {
-			return results, nil
-		}
-		select {
-		case <-time.After(pause/2 + rand.N(pause)):
-		case <-ctx.Done():
-			return nil, fmt.Errorf("key %q: %w within %s (--give-up): %w", ops[0].Key, ErrGaveUp, w.opt.GiveUp, last)
-		}
-		if w.opt.OnRetry != nil {
+	err := w.persist("bucket "+ops[0].Bucket, func(ctx context.Context) error {
+		if last != nil && w.opt.OnRetry != nil {
 			for range ops {
 				w.opt.OnRetry(last)
 			}
 		}
+		answers, failures := w.attempt(ctx, ops, p)
+		var again []client.Op
+		for i, op := range ops {
+			err := failures[i]
+			if err == nil && op.Op == "get" && answers[i].Degraded {
+				err = errDegraded
+			}
+			if err == nil || p.settles(op, err) {
+				results[open[i]] = answers[i]
+				continue
+			}
+			if last = fmt.Errorf("key %q: %w", op.Key, err); !mayPass(err) {
+				return last
+			}
+			open[len(again)], again = open[i], append(again, op)
+		}
+		if ops = again; len(ops) == 0 {
+			return nil
+		}
+		return last
+	})
+	if err != nil {
+		return nil, err
 	}
+	return results, nil
 }
 
-// concernsRecord reports whether err is about the key or value of op, so that other records can still be written.
-func concernsRecord(op client.Op, err error) bool {
-	p, ok := errors.AsType[*client.Problem](err)
-	if !ok || p.Retryable || slices.Contains([]string{"bucket", "w", "dw", "timeout", "ttl"}, p.Parameter) {
+// concernsRecord reports whether p is about the key or value of op.
+func concernsRecord(op client.Op, p *client.Problem) bool {
+	if p.Retryable || slices.Contains([]string{"bucket", "r", "w", "dw", "timeout", "ttl"}, p.Parameter) {
 		return false
 	}
 	switch p.Status {
 	case http.StatusBadRequest, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusRequestURITooLong,
 		http.StatusUnsupportedMediaType, http.StatusUnprocessableEntity:
 		return true
+	case http.StatusForbidden:
+		return p.Parameter == "type" || p.Parameter == "oversize" // other records may need neither
 	}
-	return p.Status == http.StatusNotFound && op.Op == "get" || p.Status == http.StatusPreconditionFailed && op.Op == confirm
+	return p.Status == http.StatusNotFound && op.Op == "get" || p.Status == http.StatusPreconditionFailed && op.IfNoneMatch != ""
 }
 
 // mayPass reports whether the same request may succeed later.
 func mayPass(err error) bool {
 	p, ok := errors.AsType[*client.Problem](err)
 	if !ok {
-		return true
+		_, wrongClock := errors.AsType[clockError](err)
+		return !wrongClock
 	}
 	switch p.Status {
 	case http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
@@ -117,15 +156,21 @@ func mayPass(err error) bool {
 	return p.Retryable
 }
 
+// lacksConditions recognises the answer of an older node to a line with a condition.
+func lacksConditions(r client.Result) bool {
+	return r.Problem != nil && r.Problem.Parameter == "if_none_match"
+}
+
 // attempt sends ops once and returns a result and an error for each. If the batch fails as a whole, it sends them one by
-// one: a proxy may hide the route or limit the size, and the values that were read may be too large for one answer.
-func (w *Writer) attempt(ctx context.Context, ops []client.Op) ([]client.Result, []error) {
+// one: a proxy may hide the route or limit the size, the values that were read may be too large for one answer, and an
+// older node takes conditions only in single requests.
+func (w *Writer) attempt(ctx context.Context, ops []client.Op, p params) ([]client.Result, []error) {
 	failures := make([]error, len(ops))
 	var batchErr error
-	if ops[0].Op != confirm && time.Now().Unix() >= w.noBatches.Load() && (len(ops) > 1 || lineBytes(ops[0]) <= proxyBytes) {
+	if time.Now().Unix() >= w.noBatches.Load() && (len(ops) > 1 || lineBytes(ops[0]) <= proxyBytes) {
 		var results []client.Result
-		results, batchErr = w.client.Batch(ctx, ops, client.Batch{Read: client.Read{Timeout: w.opt.Timeout}, Write: w.writeOptions()})
-		if batchErr == nil {
+		results, batchErr = w.client.Batch(ctx, ops, client.Batch{Read: p.read, Write: w.writeOptions(p)})
+		if batchErr == nil && !slices.ContainsFunc(results, lacksConditions) {
 			for i, r := range results {
 				if r.Problem != nil {
 					failures[i] = r.Problem
@@ -142,8 +187,8 @@ func (w *Writer) attempt(ctx context.Context, ops []client.Op) ([]client.Result,
 			if failures[i] = context.Cause(singles); failures[i] != nil {
 				return nil
 			}
-			results[i], failures[i] = w.single(singles, op)
-			if concernsRecord(op, failures[i]) {
+			results[i], failures[i] = w.single(singles, op, p)
+			if p.settles(op, failures[i]) {
 				return nil
 			}
 			return failures[i]
@@ -154,7 +199,7 @@ func (w *Writer) attempt(ctx context.Context, ops []client.Op) ([]client.Result,
 		err = batchErr
 	}
 	for i := range failures {
-		if err != nil && failures[i] != nil && !concernsRecord(ops[i], failures[i]) {
+		if err != nil && failures[i] != nil && !p.settles(ops[i], failures[i]) {
 			failures[i] = err // not the cancellation that it caused
 		}
 	}
@@ -164,37 +209,37 @@ func (w *Writer) attempt(ctx context.Context, ops []client.Op) ([]client.Result,
 	return results, failures
 }
 
-func (w *Writer) writeOptions() client.Write {
-	return client.Write{W: w.opt.W, DW: w.opt.DW, Timeout: w.opt.Timeout, NoTTL: w.opt.NoTTL}
+func (w *Writer) writeOptions(p params) client.Write {
+	opt := client.Write{Timeout: w.opt.Timeout, NoTTL: p.noTTL, NoType: w.opt.NoType, Oversize: w.opt.Oversize}
+	if !p.strong {
+		opt.W, opt.DW = w.opt.W, w.opt.DW
+	}
+	return opt
 }
 
 // single does one operation in a request of its own, and returns the result that a batch would have.
-func (w *Writer) single(ctx context.Context, op client.Op) (r client.Result, err error) {
+func (w *Writer) single(ctx context.Context, op client.Op, p params) (r client.Result, err error) {
 	bucket := w.client.Bucket(op.Bucket)
-	opt := w.writeOptions()
+	opt := w.writeOptions(p)
 	opt.Context, opt.IdempotencyKey = op.Context, op.IdempotencyKey
-	if w.opt.Strong[op.Bucket] { // a batch ignores them there, but a single request is refused
-		opt.W, opt.DW = "", ""
-	}
 	var written *client.Written
 	switch op.Op {
 	case "get":
 		var o *client.Object
-		if o, err = bucket.Get(ctx, op.Key, client.Read{Timeout: w.opt.Timeout}); o != nil {
-			r = client.Result{Status: http.StatusMultipleChoices, Context: o.Context, Siblings: o.Siblings}
+		if o, err = bucket.Get(ctx, op.Key, p.read); o != nil {
+			r = client.Result{Status: http.StatusMultipleChoices, Context: o.Context, Siblings: o.Siblings, Degraded: o.Degraded}
 		}
 	default:
-		opt.ContentType, opt.ContentEncoding = op.ContentType, op.ContentEncoding
-		if op.Op == confirm {
-			opt.IfNoneMatch = "*"
-		}
+		opt.ContentType, opt.ContentEncoding, opt.IfNoneMatch = op.ContentType, op.ContentEncoding, op.IfNoneMatch
 		if !op.Expires.IsZero() {
 			opt.TTL = max(time.Until(op.Expires), time.Millisecond)
 		}
 		written, err = bucket.Put(ctx, op.Key, op.Value, opt)
 	}
 	if written != nil {
-		r = client.Result{Status: http.StatusNoContent, Node: written.Node, Acks: written.Acks, SiblingCount: written.Siblings}
+		r = client.Result{
+			Status: http.StatusNoContent, Node: written.Node, Acks: written.Acks, SiblingCount: written.Siblings, Repeated: written.Repeated,
+		}
 	}
 	if p, ok := errors.AsType[*client.Problem](err); ok {
 		r.Status, r.Problem = p.Status, p

@@ -15,10 +15,14 @@ import (
 // Source says how the records of an input are read. Errors name its fields by the flags of dunlin import.
 type Source struct {
 	Name       string // of the input, for messages
-	KeyField   string // field or column that holds the key
+	KeyField   string // field or column that holds the key; dots name a nested field
 	ValueField string // field or column that holds the value
-	Raw        bool   // the whole record is the value
-	Charset    string // of text that is not Unicode, such as windows-1252; empty: none
+	Records    string // field of a JSON object that holds the list of the records; empty: none
+
+	KeyEncoding, Encoding string // of keys and values whose record names none
+
+	Raw     bool   // the whole record is the value
+	Charset string // of text that is not Unicode, such as windows-1252; empty: none
 }
 
 // source is a Source that is being read, by one goroutine at a time.
@@ -91,6 +95,8 @@ func (s *source) open(in io.Reader) (recordReader, error) {
 	switch {
 	case first == "":
 		return lines, nil
+	case s.Records != "":
+		return newListReader(text, s.Records, s.Name)
 	case first[0] == '[':
 		return newJSONReader(text, true)
 	case first[0] == '{':
@@ -148,9 +154,9 @@ func (s *source) missingField(head []byte) error {
 	cut := len(head) == sniffed && bytes.Count(head, []byte("}\n"))+bytes.Count(head, []byte("}\r")) == 0
 	switch {
 	case cut || bytes.Contains(head, []byte(`\u`)) || !utf8.Valid(head): // the name may come later, or be spelled otherwise
-	case !bytes.Contains(head, appendString(nil, []byte(s.KeyField))):
+	case !hasField(head, s.KeyField):
 		return fmt.Errorf("%s has no field %q; --key-field names another", s.Name, s.KeyField)
-	case !s.Raw && !bytes.Contains(head, appendString(nil, []byte(s.ValueField))) && !bytes.Contains(head, []byte(`"siblings"`)):
+	case !s.Raw && !hasField(head, s.ValueField) && !bytes.Contains(head, []byte(`"siblings"`)):
 		return fmt.Errorf("%s has no field %q; --value-field names another, --raw takes whole lines, and kv ls needs --values", s.Name, s.ValueField)
 	}
 	return nil

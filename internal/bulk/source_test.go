@@ -11,6 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 var (
@@ -208,9 +210,7 @@ func (r *repeated) Read(p []byte) (n int, err error) {
 
 // The test counts all allocations, garbage included, which bounds the memory.
 func TestLargeInputIsRefusedWithLittleMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the race detector runs the short tests, and its builds allocate more")
-	}
+	tier.SkipRace(t, "the detector allocates")
 	for _, test := range []struct {
 		start, fill, end string
 		size             int64

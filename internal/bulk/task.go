@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
+	"hash/maphash"
 	"net/http"
 	"slices"
 	"strconv"
@@ -12,13 +14,20 @@ import (
 	"github.com/dunlindb/dunlin/client"
 )
 
+// siblingsOfAKey is how many values a node lets writes add to a key, without the parameter oversize.
+const siblingsOfAKey = 100
+
 // task is a record on its way through a Writer. Each of its values takes one step: a read, if needed, and a write.
 type task struct {
 	Record
-	hash   uint64 // of the key
+	hash   uint64 // of the bucket and the key
 	weight int64  // its share of heldBytes
 	step   int    // index of the value that is next
 	result Result
+
+	named    bool           // the ID is the caller's, so an earlier run may have used it
+	repeated *client.Result // the acknowledgement that made the record start over; nil: none
+	existing Existing       // what this record does with existing values; see choose
 
 	read    bool             // the key was read in this step
 	held    []client.Sibling // live values that the read found
@@ -30,25 +39,49 @@ func newTask(r Record, hash uint64) *task {
 	for _, v := range r.Values {
 		size += lineBytes(client.Op{Bucket: r.Bucket, Key: r.Key, Value: v.Bytes, ContentType: v.ContentType})
 	}
-	if r.ID == "" {
+	named := r.ID != ""
+	if !named {
 		r.ID = client.NewIdempotencyKey()
 	}
 	size = max(size, lineBytes(client.Op{Bucket: r.Bucket, Key: r.Key}))
-	return &task{Record: r, hash: hash, weight: int64(min(size, heldBytes))}
+	return &task{Record: r, hash: hash, named: named, weight: int64(min(size, heldBytes))}
 }
 
 func (t *task) finished() bool {
 	return t.step >= len(t.Values) || t.result.Outcome == Refused
 }
 
+func (t *task) expires() bool {
+	return slices.ContainsFunc(t.Values, func(v Value) bool { return !v.Expires.IsZero() })
+}
+
 // writeBatch takes the records through their steps and reports their results.
 func (w *Writer) writeBatch(batch []*task) error {
+	kind, err := w.kindOf(batch[0].Bucket)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(batch, (*task).expires) {
+		if err := w.checkClock(); err != nil {
+			return err
+		}
+	}
 	for {
 		var open []*task
 		for _, t := range batch {
 			if !t.finished() {
 				open = append(open, t)
-			} else if t.Done != nil {
+				continue
+			}
+			if t.result.Outcome == Stored || t.result.Outcome == Unchanged && w.opt.Existing != Keep {
+				w.accept(t)
+			}
+			// The second read has found the value whose write was acknowledged.
+			if r := t.repeated; r != nil && t.result.Outcome == Unchanged && (t.existing != Keep || !t.result.Others) {
+				t.result.Outcome, t.result.Bytes, t.result.Node, t.result.Acks = Stored, ValueBytes(t.Values), r.Node, r.Acks
+			}
+			t.result.Dropped = kind.overwrites && len(t.Values) > 1 && t.result.Outcome == Stored
+			if t.Done != nil {
 				if err := t.Done(t.result); err != nil {
 					return err
 				}
@@ -57,34 +90,39 @@ func (w *Writer) writeBatch(batch []*task) error {
 		if batch = open; len(batch) == 0 {
 			return nil
 		}
-		if err := w.readStep(batch); err != nil {
+		if err := w.readStep(kind, batch); err != nil {
 			return err
 		}
-		if err := w.writeStep(batch); err != nil {
+		if err := w.writeStep(kind, batch); err != nil {
 			return err
 		}
 	}
 }
 
 // readStep reads the keys whose next write depends on what they hold.
-func (w *Writer) readStep(batch []*task) error {
+func (w *Writer) readStep(kind bucketKind, batch []*task) error {
 	var tasks []*task
 	var ops []client.Op
 	for _, t := range batch {
 		t.held, t.context = nil, ""
-		if t.read = w.needsRead(t); t.read {
+		if t.read = w.needsRead(kind, t); t.read {
 			tasks, ops = append(tasks, t), append(ops, client.Op{Op: "get", Bucket: t.Bucket, Key: t.Key})
 		}
 	}
-	results, err := w.send(ops)
+	results, err := w.read(kind, ops)
+	if err == nil && w.needsEveryReplica(kind) {
+		err = w.findHeld(kind, tasks, ops, results)
+	}
 	for i, r := range results {
 		t := tasks[i]
 		t.context = r.Context
 		switch {
 		case r.Status == http.StatusOK:
-			t.held = []client.Sibling{{Value: r.Value, ContentType: r.ContentType, ContentEncoding: r.ContentEncoding}}
+			t.held = []client.Sibling{{Value: r.Value, ContentType: r.ContentType, ContentEncoding: r.ContentEncoding, Expires: r.Expires}}
 		case r.Status == http.StatusMultipleChoices:
 			t.held = slices.DeleteFunc(r.Siblings, func(s client.Sibling) bool { return s.Deleted })
+		case replicaAway(r.Problem):
+			t.result.Outcome, t.result.Err = Refused, fmt.Errorf("%w; try again when all members are up", ErrReplicaAway)
 		case r.Status != http.StatusNotFound:
 			t.result.Outcome, t.result.Err = Refused, r.Problem
 		}
@@ -92,43 +130,107 @@ func (w *Writer) readStep(batch []*task) error {
 	return err
 }
 
-func (w *Writer) needsRead(t *task) bool {
-	if w.opt.Existing == Add || w.opt.Existing == Replace && t.result.Outcome == Stored {
+func (w *Writer) needsRead(kind bucketKind, t *task) bool {
+	if w.opt.Existing == Add || t.existing == Replace && t.result.Outcome == Stored {
 		return false
 	}
-	return w.mustRead.Load() || w.written.add(t.hash)
+	return w.mayDestroy(kind) || w.mustRead.Load() || w.written.add(t.hash)
+}
+
+// accept remembers a record whose values its key holds now.
+func (w *Writer) accept(t *task) {
+	if w.opt.Existing != NoSiblings {
+		w.accepted.add(t.hash)
+		return
+	}
+	for _, v := range t.Values {
+		w.accepted.add(t.hash ^ maphash.Bytes(w.seed, v.Bytes))
+	}
+}
+
+// followsOwn reports whether the record joins earlier records of its key. Under NoSiblings, the key must hold nothing else.
+func (w *Writer) followsOwn(t *task) bool {
+	if w.opt.Existing != NoSiblings {
+		return w.accepted.has(t.hash)
+	}
+	return !slices.ContainsFunc(t.held, func(s client.Sibling) bool {
+		own := slices.ContainsFunc(t.Values, func(v Value) bool { return v.Equals(s) })
+		return !own && !w.accepted.has(t.hash^maphash.Bytes(w.seed, s.Value))
+	})
+}
+
+// choose decides, after the first read of a key, what its record does with the existing values.
+func (w *Writer) choose(kind bucketKind, t *task) Existing {
+	existing := w.opt.Existing
+	if kind.siblings && existing != Add && w.followsOwn(t) {
+		existing = AddMissing
+	}
+	switch {
+	case existing != AddMissing && existing != NoSiblings:
+		return existing
+	case kind.typed: // a read does not show whether an equal value has the bucket's type yet
+		return Replace
+	case kind.overwrites && t.holdsOther(), !t.holdsOther() && t.holdsOtherExpiry(w.opt.NoTTL || kind.noTTL):
+		return Replace
+	case !kind.siblings:
+		return AddMissing
+	}
+	return existing
 }
 
 // writeStep writes the next value of each record, or passes over it.
-func (w *Writer) writeStep(batch []*task) error {
-	var tasks, confirming []*task
-	var ops, confirms []client.Op
+func (w *Writer) writeStep(kind bucketKind, batch []*task) error {
+	var tasks [2][]*task // with the bucket's ttl, and without
+	var ops [2][]client.Op
 	for _, t := range batch {
-		if op, needed := t.nextWrite(w.opt.Existing); needed && op.Op == confirm {
-			confirming, confirms = append(confirming, t), append(confirms, op)
-		} else if needed {
-			tasks, ops = append(tasks, t), append(ops, op)
+		if t.step == 0 {
+			t.existing = w.choose(kind, t)
+			if t.existing == Replace && kind.siblings && !w.opt.Oversize && len(t.Values) > siblingsOfAKey {
+				// The first write would delete what the key holds, and a node would refuse the last ones.
+				t.result.Outcome, t.result.Err = Refused, fmt.Errorf("the record has more than %d siblings; merge them first", siblingsOfAKey)
+			}
+		}
+		if op, needed := t.nextWrite(kind); needed {
+			group := 0
+			if w.opt.NoTTL || t.Values[t.step].NoTTL {
+				group = 1
+			}
+			tasks[group], ops[group] = append(tasks[group], t), append(ops[group], op)
 		}
 		t.step++
 	}
-	if err := w.write(tasks, ops); err != nil {
+	if err := w.write(tasks[0], ops[0], params{strong: kind.strong}); err != nil {
 		return err
 	}
-	return w.write(confirming, confirms)
+	return w.write(tasks[1], ops[1], params{strong: kind.strong, noTTL: true})
 }
 
 // write sends an operation for each task and records its result.
-func (w *Writer) write(tasks []*task, ops []client.Op) error {
-	results, err := w.send(ops)
+func (w *Writer) write(tasks []*task, ops []client.Op, p params) error {
+	if w.opt.DryRun != nil {
+		for i, t := range tasks {
+			t.stored(ops[i], client.Result{})
+		}
+		return nil
+	}
+	results, err := w.send(ops, p)
 	for i, r := range results {
 		t := tasks[i]
 		switch {
+		case t.mustStartOver(ops[i], r):
+			t.ID, t.named, t.Resent, t.step, t.result = client.NewIdempotencyKey(), false, false, 0, Result{}
+			if r.Repeated {
+				t.repeated = &r
+			}
 		case r.Problem == nil:
-			t.result = Result{Outcome: Stored, Bytes: t.result.Bytes + int64(len(ops[i].Value)), Node: r.Node, Acks: r.Acks}
+			t.stored(ops[i], r)
 			if r.SiblingCount > 1 && !t.read {
 				w.mustRead.Store(true)
 			}
 		case r.Status == http.StatusPreconditionFailed: // somebody else wrote the value
+			if t.result.Outcome = max(t.result.Outcome, Unchanged); len(t.held) == 0 {
+				t.step, t.result.Others = len(t.Values), true
+			}
 		case !expired(ops[i].Expires): // a node refuses a value that expired on the way
 			t.result.Outcome, t.result.Err = Refused, r.Problem
 		}
@@ -136,8 +238,26 @@ func (w *Writer) write(tasks []*task, ops []client.Op) error {
 	return err
 }
 
+// stored records an acknowledged write.
+func (t *task) stored(op client.Op, r client.Result) {
+	t.result = Result{
+		Outcome: Stored, Others: t.result.Others || r.SiblingCount > len(t.Values),
+		Replaced: t.result.Replaced || t.existing == Replace && len(t.held) > 0,
+		Bytes:    t.result.Bytes + int64(len(op.Value)), Node: r.Node, Acks: r.Acks,
+	}
+}
+
+// mustStartOver reports whether a node took op for a write of an earlier run, whose value the key may have lost since.
+func (t *task) mustStartOver(op client.Op, r client.Result) bool {
+	if !t.named || t.existing == Add {
+		return false
+	}
+	confirms := op.IfNoneMatch != "" && len(t.held) > 0 // the read has found the value
+	return r.Repeated && !confirms || r.Problem != nil && r.Problem.Type == "urn:dunlin:problem:idempotency-key-reused"
+}
+
 // nextWrite returns the write of the present step, if one is needed.
-func (t *task) nextWrite(existing Existing) (op client.Op, needed bool) {
+func (t *task) nextWrite(kind bucketKind) (op client.Op, needed bool) {
 	v := t.Values[t.step]
 	if t.result.Outcome == Refused || expired(v.Expires) {
 		return op, false
@@ -146,11 +266,21 @@ func (t *task) nextWrite(existing Existing) (op client.Op, needed bool) {
 		Op: "put", Bucket: t.Bucket, Key: t.Key, IdempotencyKey: t.idempotencyKey(),
 		Value: v.Bytes, ContentType: v.ContentType, ContentEncoding: v.ContentEncoding, Expires: v.Expires,
 	}
-	if existing == Replace {
+	if t.existing == Replace {
 		op.Context = t.context
-	} else if kept := existing == Keep && t.holdsOther(); kept || t.holdsNext() {
-		op.Op, t.result.Outcome = confirm, max(t.result.Outcome, Unchanged)
+		return op, true
+	}
+	t.result.Others = t.holdsOther()
+	switch kept := t.existing == Keep && t.result.Others; {
+	case kept || t.holdsNext():
+		// A node acknowledges this write only if the value was written under the same Idempotency-Key.
+		op.IfNoneMatch, t.result.Outcome = "*", max(t.result.Outcome, Unchanged)
 		return op, t.Resent && !kept
+	case t.existing == NoSiblings && t.result.Others:
+		t.result.Outcome, t.result.Err = Refused, ErrOtherValue
+		return op, false
+	case t.existing == Keep && !kind.siblings && len(t.held) == 0 && t.result.Outcome != Stored:
+		op.IfNoneMatch = "*" // a client may have written since the read
 	}
 	return op, true
 }
@@ -182,6 +312,17 @@ func (t *task) holdsNext() bool {
 func (t *task) holdsOther() bool {
 	return slices.ContainsFunc(t.held, func(s client.Sibling) bool {
 		return !slices.ContainsFunc(t.Values, func(v Value) bool { return v.Equals(s) })
+	})
+}
+
+// holdsOtherExpiry reports whether the key holds a value of the record that expires at another time than the record says.
+// noTTL says that values without Expires last for ever.
+func (t *task) holdsOtherExpiry(noTTL bool) bool {
+	return slices.ContainsFunc(t.held, func(s client.Sibling) bool {
+		return !slices.ContainsFunc(t.Values, func(v Value) bool {
+			byBucket := v.Expires.IsZero() && !v.NoTTL && !noTTL
+			return v.Equals(s) && (byBucket || v.Expires.Sub(s.Expires).Abs() < time.Second)
+		})
 	})
 }
 

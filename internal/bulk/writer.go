@@ -3,6 +3,7 @@ package bulk
 import (
 	"cmp"
 	"context"
+	"errors"
 	"hash/maphash"
 	"sync"
 	"sync/atomic"
@@ -15,7 +16,8 @@ import (
 
 // Bounds of a Writer.
 const (
-	batchLines = 256
+	// batchLines is how many small lines a node does as one group. Further lines would wait for that group, and need commits of their own.
+	batchLines = 128
 	// batchBytes fits the read buffer of a node. nginx stops sending a request when the answer begins, so a node that
 	// answers while it reads would wait in vain for the rest of a larger batch.
 	batchBytes = 64 << 10
@@ -31,11 +33,12 @@ type Record struct {
 	Bucket, Key string
 	Values      []Value // several become siblings; the newest is last
 
-	// ID names the record. The Idempotency-Keys of its writes are made from it, so a later run that sends the record
-	// under the same ID has no second effect while the key remembers the first. Empty: the Writer makes one.
+	// ID names the record. The Idempotency-Keys of its writes are made from it, so a write of an earlier run that arrives
+	// late is not doubled. A node that remembers the ID proves nothing about the key: the Writer then reads the key
+	// again, and writes what it lacks under a new ID. Empty: the Writer makes one.
 	ID string
-	// Resent says that an earlier run may have sent the record under this ID. If the key holds a value already, the
-	// Writer then repeats that run's write, to have it acknowledged. This takes a request for each such value.
+	// Resent says that an earlier run may have sent the record under this ID, and got no answer. If the key holds the
+	// value already, the Writer repeats that run's write, to have it acknowledged.
 	Resent bool
 	// Done, if not nil, receives the result. Calls for different keys are concurrent. An error stops the Writer.
 	Done func(Result) error
@@ -46,7 +49,8 @@ type Value struct {
 	Bytes           []byte
 	ContentType     string
 	ContentEncoding string
-	Expires         time.Time // zero: see WriterOptions.NoTTL
+	Expires         time.Time // zero: the ttl of the bucket applies, unless NoTTL or WriterOptions.NoTTL is set
+	NoTTL           bool
 }
 
 // Outcome says what became of a record.
@@ -62,15 +66,21 @@ const (
 
 // Result is the result of a record.
 type Result struct {
-	Outcome Outcome
-	Err     error  // of a refused record; its earlier values may be stored
-	Bytes   int64  // of the values that were written
-	Node    string // coordinator of the last write
-	Acks    string // of the last write, such as "2/3"
+	Outcome  Outcome
+	Others   bool   // the key is left with a value that the record lacks
+	Replaced bool   // under Replace, the key held a value
+	Dropped  bool   // the bucket has no siblings, so only the last of the record's values stays
+	Err      error  // of a refused record; its earlier values may be stored
+	Bytes    int64  // of the values that were written
+	Node     string // coordinator of the last write
+	Acks     string // of the last write, such as "2/3"
 }
 
-// Existing says how a Writer treats the values that a key already has. All choices but Add read the key first, which is
-// not atomic with the write.
+// Existing says how a Writer treats the values that a key already has. All choices but Add read the key first,
+// whatever the bucket's r. The read is not atomic with the write, except for Keep in a strong bucket.
+//
+// Values of an earlier record of the same Writer do not count as existing. Where a bucket has siblings, several records
+// of one key become siblings under each choice, if fewer than recentCount keys lie between them.
 type Existing int
 
 // The choices for existing values.
@@ -79,20 +89,29 @@ const (
 	AddMissing                 // write beside them, except for values that the key holds
 	Keep                       // as AddMissing, but leave a key alone that holds a value which the record lacks
 	Replace                    // replace them
+	NoSiblings                 // as AddMissing, but refuse a record that would become a sibling of a value which it lacks
 )
+
+// ErrOtherValue is the refusal of a record under NoSiblings.
+var ErrOtherValue = errors.New("the key holds another value")
 
 // WriterOptions are the settings of a Writer. The zero value is usable.
 type WriterOptions struct {
 	Existing Existing
 	// Empty promises that the buckets had no keys at the start. The Writer then reads only keys that it may have
-	// written itself, until it meets a value of somebody else.
+	// written itself, until it meets a value of somebody else. With Keep, it still reads where a write would overwrite.
 	Empty bool
 	// NoTTL makes values without Expires last for ever. Otherwise they get the ttl of their bucket.
 	NoTTL bool
-	// Strong names the strong buckets, for which W and DW are left out.
-	Strong map[string]bool
+	// SkipUnreadable refuses a record at once if too few of its replicas are alive to read it. Otherwise the Writer waits for them.
+	SkipUnreadable bool
+	// NoType and Oversize are as in client.Write.
+	NoType, Oversize bool
+	// DryRun, if not nil, makes the Writer read as usual, and count its writes as stored without sending them. The function
+	// returns the properties that a bucket would have.
+	DryRun func(bucket string) client.Properties
 
-	W, DW       string        // as in client.Write
+	W, DW       string        // as in client.Write; strong buckets get neither
 	Timeout     time.Duration // a node's time limit for one operation; 0: its default
 	GiveUp      time.Duration // how long to repeat a failing operation; 0: two minutes
 	Concurrency int           // requests at once; 0: 8
@@ -111,7 +130,15 @@ type Writer struct {
 	running sync.WaitGroup
 	held    *semaphore.Weighted // bytes of unfinished records
 
+	checkClock func() error // asks once
+
+	kindsMu sync.Mutex
+	kinds   map[string]bucketKind
+
+	majorityUntil atomic.Int64 // Unix time in milliseconds until which reads do not wait for every replica
+
 	written   keyFilter    // with opt.Empty: keys that may have been written
+	accepted  recentKeys   // keys that hold the values of a finished record; under NoSiblings, those values
 	mustRead  atomic.Bool  // opt.Empty does not hold
 	noBatches atomic.Int64 // Unix time until which operations are sent one by one
 }
@@ -121,7 +148,11 @@ type Writer struct {
 func NewWriter(ctx context.Context, c *client.Client, opt WriterOptions) *Writer {
 	opt.Concurrency, opt.GiveUp = cmp.Or(opt.Concurrency, defaultConcurrency), cmp.Or(opt.GiveUp, defaultGiveUp)
 	w := &Writer{client: c, opt: opt, seed: maphash.MakeSeed(), held: semaphore.NewWeighted(heldBytes)}
+	w.kinds = map[string]bucketKind{}
 	w.ctx, w.stop = context.WithCancelCause(ctx)
+	w.checkClock = sync.OnceValue(func() error {
+		return w.persist("values that expire", func(ctx context.Context) error { return CheckClock(ctx, c) })
+	})
 	if opt.Empty {
 		w.written = newKeyFilter()
 	}
@@ -140,7 +171,7 @@ func (w *Writer) Write(ctx context.Context, r Record) error {
 	if err := context.Cause(w.ctx); err != nil {
 		return err
 	}
-	t := newTask(r, maphash.String(w.seed, r.Key))
+	t := newTask(r, maphash.Comparable(w.seed, [2]string{r.Bucket, r.Key}))
 	if err := w.held.Acquire(ctx, t.weight); err != nil {
 		return err
 	}
@@ -196,27 +227,16 @@ func (w *Writer) runLane(lane <-chan *task) {
 }
 
 // gather makes a batch of first and the records that wait behind it. It also returns the record that did not fit, if any.
-// A batch has each key once, so that it can be repeated.
+// A batch has one bucket, and each key once, so that it can be repeated.
 func gather(first *task, lane <-chan *task) (batch []*task, weight int64, next *task) {
 	batch, weight = []*task{first}, first.weight
 	keys := map[uint64]bool{first.hash: true}
 	for len(batch) < batchLines && len(lane) > 0 {
 		t := <-lane
-		if keys[t.hash] || weight+t.weight > batchBytes {
+		if keys[t.hash] || t.Bucket != first.Bucket || weight+t.weight > batchBytes {
 			return batch, weight, t
 		}
 		batch, weight, keys[t.hash] = append(batch, t), weight+t.weight, true
 	}
 	return batch, weight, nil
-}
-
-// keyFilter is a set of hashes in a fixed amount of memory. It may report a hash that was never added.
-type keyFilter []atomic.Uint32
-
-func newKeyFilter() keyFilter { return make(keyFilter, 1<<21) } // 8 MiB
-
-// add adds a hash and reports whether it may have been there before.
-func (f keyFilter) add(hash uint64) bool {
-	bit := uint32(1) << (hash >> 59)
-	return f[(hash>>32)%uint64(len(f))].Or(bit)&bit != 0
 }

@@ -123,8 +123,11 @@ func TestWriterDoublesNothingWhenAnswersAreLost(t *testing.T) {
 	c := testnode.Start(t)
 	var requests, retries atomic.Int64
 	lossy := throughProxy(t, c, func(w http.ResponseWriter, r *http.Request, body []byte, node http.Handler) {
-		n := requests.Add(1)
-		if n > 3 {
+		var n int64
+		if r.Method != http.MethodGet {
+			n = requests.Add(1)
+		}
+		if n == 0 || n > 3 {
 			node.ServeHTTP(w, r)
 			return
 		}
@@ -228,4 +231,14 @@ func TestWriterHasTheWritesOfAnEarlierRunAcknowledged(t *testing.T) {
 	if results["own"].Outcome != Stored || results["foreign"].Outcome != Unchanged {
 		t.Errorf("%+v", results)
 	}
+}
+
+func TestReplaceLeavesAKeyAloneIfItsRecordHasTooManyValues(t *testing.T) {
+	c := testnode.Start(t)
+	writeAll(t, c, WriterOptions{}, textRecord("b", "k", "old"))
+	record := textRecord("b", "k", strings.Split(strings.Repeat("v", 101), "")...)
+	if res := writeAll(t, c, WriterOptions{Existing: Replace}, record)["k"]; res.Outcome != Refused {
+		t.Errorf("%+v", res)
+	}
+	wantTexts(t, c.Bucket("b"), map[string]string{"k": "old"})
 }

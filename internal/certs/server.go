@@ -90,7 +90,8 @@ func (s *Server) Look() {
 		p, err = s.files.parse(texts)
 	}
 	if err != nil {
-		s.log.Warn("the new certificate is not used; clients get the one of before", "op", "tls", "expires", s.Expires(), "err", err)
+		s.log.Warn("the new certificate is not used, so clients still get the previous one; correct the certificate and key files",
+			"op", "tls", "expires", s.Expires(), "err", err)
 		return
 	}
 	s.use(p)
@@ -99,7 +100,8 @@ func (s *Server) Look() {
 func (s *Server) use(p *pair) {
 	s.pair.Store(p)
 	if time.Now().After(p.expires) {
-		s.log.Warn("the certificate for clients has expired", "op", "tls", "expires", p.expires)
+		s.log.Warn("the certificate for clients has expired, so they refuse this node; replace its files, and the node loads them",
+			"op", "tls", "expires", p.expires)
 		return
 	}
 	s.log.Info("clients get this certificate", "op", "tls", "expires", p.expires)

@@ -42,7 +42,7 @@ func (c *Cluster) advance() (changed bool) {
 		return false
 	}
 	if err := c.install(next); err != nil {
-		c.log.Error("progress with the layout could not be stored", "op", "epoch", "err", err)
+		c.log.Error("cannot store the progress of a layout change, so the change waits; check the disk", "op", "epoch", "err", err)
 		return false
 	}
 	return true

@@ -7,13 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
 // awaitAble waits until all nodes say the same of CapRetries, and name the same members that lack it.
 func (w *world) awaitAble(want bool, lacking []ring.NodeID, nodes ...*Cluster) {
 	w.t.Helper()
-	w.await(time.Minute, "all agree on who can merge retries", func() bool {
+	poll.Eventually(w.t, time.Minute, "all agree on who can merge retries", func() bool {
 		return !slices.ContainsFunc(nodes, func(c *Cluster) bool {
 			return c.Able(CapRetries) != want || !slices.Equal(c.Lacking(CapRetries), lacking)
 		})
@@ -57,7 +58,9 @@ func TestCapabilitiesOfAMemberThatIsDownAreRemembered(t *testing.T) {
 			w.awaitAble(!older, lacking, n...)
 			time.Sleep(2 * time.Second) // what peers say is written once a second
 			w.kill(n[2])
-			w.await(time.Minute, "c is known to be down", func() bool { return !n[0].Alive(nodeID("c")) && !n[1].Alive(nodeID("c")) })
+			poll.Eventually(w.t, time.Minute, "c is known to be down", func() bool {
+				return !n[0].Alive(nodeID("c")) && !n[1].Alive(nodeID("c"))
+			})
 			w.awaitAble(!older, lacking, n[:2]...)
 			n[0] = w.restart(&cfgs[0], n[0], addrOf(1), false)
 			w.awaitAble(!older, lacking, n[:2]...)
@@ -76,7 +79,7 @@ func TestARestartVoidsWhatWasKnownBeforeGossipTells(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.await(time.Minute, "c is known to be down", func() bool { return !n[0].Alive(nodeID("c")) })
+		poll.Eventually(w.t, time.Minute, "c is known to be down", func() bool { return !n[0].Alive(nodeID("c")) })
 		if !n[0].Able(CapRetries) {
 			t.Fatal("forgotten because it is down")
 		}
@@ -94,6 +97,31 @@ func TestARestartVoidsWhatWasKnownBeforeGossipTells(t *testing.T) {
 	})
 }
 
+func TestARestartingMemberIsNotOutdated(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, n := w.abc()
+		w.awaitAble(true, nil, n...)
+		w.kill(n[2])
+		cfgs[2].Fresh, cfgs[2].Hide = false, CapKeepTTL
+		again, err := New(cfgs[2])
+		if err != nil {
+			t.Fatal(err)
+		}
+		poll.Eventually(w.t, time.Minute, "c is known to be down", func() bool { return !n[0].Alive(nodeID("c")) })
+		if err := n[0].Verify(nodeID("c"), again.Hello()); err != nil {
+			t.Fatal(err)
+		}
+		if got := n[0].Outdated(CapKeepTTL); got != nil || n[0].Able(CapKeepTTL) {
+			t.Fatalf("before gossip names its program: outdated %v, able %t", got, n[0].Able(CapKeepTTL))
+		}
+		n[2] = w.start(cfgs[2], addrOf(3))
+		poll.Eventually(w.t, time.Minute, "all know that c is outdated", func() bool {
+			want := []ring.NodeID{nodeID("c")}
+			return !slices.ContainsFunc(n, func(c *Cluster) bool { return !slices.Equal(c.Outdated(CapKeepTTL), want) })
+		})
+	})
+}
+
 func TestAnOlderProgramThatJoinsOrReplacesCounts(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, n := w.abc()
@@ -103,9 +131,12 @@ func TestAnOlderProgramThatJoinsOrReplacesCounts(t *testing.T) {
 		d := w.start(old, addrOf(4))
 		w.awaitReady(time.Minute, d)
 		w.awaitAble(false, []ring.NodeID{nodeID("d")}, append(n, d)...)
+		poll.Eventually(w.t, time.Minute, "a program without any capability counts as outdated", func() bool {
+			return slices.Equal(n[0].Outdated(CapTypes), []ring.NodeID{nodeID("d")})
+		})
 
 		w.kill(d)
-		w.await(time.Minute, "d is known to be down", func() bool { return !n[0].Alive(nodeID("d")) })
+		poll.Eventually(w.t, time.Minute, "d is known to be down", func() bool { return !n[0].Alive(nodeID("d")) })
 		next := w.config("d", abc)
 		next.Self, next.Replace = nodeID("another d"), true
 		d = w.start(next, addrOf(5))
@@ -152,7 +183,7 @@ func TestLostCapabilitiesMakeNoNodeKnownToAll(t *testing.T) {
 	for _, damage := range []bool{false, true} {
 		inWorld(t, func(t *testing.T, w *world) {
 			cfgs, nodes := w.journaled(3)
-			w.await(time.Minute, "c is known", func() bool { return nodes[2].KnownToAll() == nil })
+			poll.Eventually(w.t, time.Minute, "c is known", func() bool { return nodes[2].KnownToAll() == nil })
 			w.kill(nodes[2])
 			w.kill(nodes[1])
 			if damage {
@@ -176,7 +207,7 @@ func TestLostCapabilitiesMakeNoNodeKnownToAll(t *testing.T) {
 				t.Errorf("damaged %v: c takes itself for known from %d to %d ms, and b has not heard of this start", damage, wrong[0], wrong[len(wrong)-1])
 			}
 			w.together()
-			w.await(time.Minute, "c is known", func() bool { return c.KnownToAll() == nil })
+			poll.Eventually(w.t, time.Minute, "c is known", func() bool { return c.KnownToAll() == nil })
 		})
 	}
 }

@@ -18,7 +18,7 @@ import (
 type ConflictError struct{ Layout ring.Layout }
 
 func (e *ConflictError) Error() string {
-	return fmt.Sprintf("another change was made at the same time and is epoch %d now: look at it, and ask again if yours is still wanted", e.Layout.Epoch)
+	return fmt.Sprintf("another change was made at the same time and is epoch %d now: check dunlin status, and ask again if yours is still wanted", e.Layout.Epoch)
 }
 
 // Errors of Change.
@@ -172,7 +172,7 @@ func (c *Cluster) decideNext(ctx context.Context, l ring.Layout, value []byte, p
 		case <-ctx.Done():
 		}
 		if err := possible(); err != nil {
-			return paxos.Result{}, fmt.Errorf("%w, and by now %v. Whether epoch %d was decided shows once they answer", ErrNoMajority, err, l.Epoch+1)
+			return paxos.Result{}, fmt.Errorf("%w, and by now %v. Epoch %d may or may not be decided: check dunlin status once the members answer", ErrNoMajority, err, l.Epoch+1)
 		}
 		if ctx.Err() != nil || c.forcing.Load() > 0 {
 			return paxos.Result{}, fmt.Errorf("%w: epoch %d needs %d of %d members; whether it was decided shows once they answer. If so many are lost for good, see dunlin remove --force%s", ErrNoMajority, l.Epoch+1, len(acceptors)/2+1, len(acceptors), c.refusedBy(l, refusals))

@@ -8,13 +8,15 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // Changes, what takes them back, crashes and cuts come in random order. No
 // epoch may have two layouts, and in the end every member can have the layout changed.
 func TestNoOrderOfChangesAndCrashesForksAnEpoch(t *testing.T) {
 	seeds := uint64(8)
-	if testing.Short() { // for the race detector
+	if tier.Race {
 		seeds = 3
 	}
 	for seed := range seeds {
@@ -92,11 +94,11 @@ func (c *epochChaos) end() {
 	}
 	c.w.awaitWhole(3*time.Minute, c.nodes...)
 	for i, n := range c.nodes {
-		c.w.await(3*time.Minute, "a change", func() bool {
+		poll.Eventually(c.w.t, 3*time.Minute, "a change", func() bool {
 			return c.ask(n, epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 20 + i}) == nil
 		})
 	}
-	c.w.await(3*time.Minute, "its end", func() bool {
+	poll.Eventually(c.w.t, 3*time.Minute, "its end", func() bool {
 		return !slices.ContainsFunc(c.nodes, func(n *Cluster) bool { return n.Epochs().Changing() || n.Ready() != nil })
 	})
 	c.check()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/paxos"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -21,7 +22,7 @@ func TestADecidedEpochIsKnownAfterACrash(t *testing.T) {
 		cfg := w.config("d", abc)
 		cfg.Prepare = func(context.Context, *ring.Epochs) error { return errors.New("never prepared") }
 		d := w.start(cfg, addrOf(4))
-		w.await(time.Minute, "heard", func() bool { return d.Heard() == 2 })
+		poll.Eventually(w.t, time.Minute, "heard", func() bool { return d.Heard() == 2 })
 		if d.Epochs() != nil || nodes[0].Epochs().FullySettled() {
 			t.Error("it goes by an epoch that it is not prepared for")
 		}
@@ -91,7 +92,7 @@ func TestAChangeIsCancelled(t *testing.T) {
 			return nil
 		}
 		d := w.start(cfg, addrOf(4))
-		w.await(time.Minute, "two epochs", func() bool { return d.Epochs() != nil })
+		poll.Eventually(w.t, time.Minute, "two epochs", func() bool { return d.Epochs() != nil })
 		before := nodes[0].Ring()
 		apply(t, nodes[0], epochs.Request{Action: epochs.ActionCancel})
 		w.awaitEpoch(2*time.Minute, 3, nodes...)
@@ -114,7 +115,7 @@ func TestAJoinIsCancelledBeforeTheNodeIsPrepared(t *testing.T) {
 			return nil
 		}
 		d := w.start(cfg, addrOf(4))
-		w.await(time.Minute, "it is let in", func() bool { return nodes[0].Epochs().Changing() })
+		poll.Eventually(w.t, time.Minute, "it is let in", func() bool { return nodes[0].Epochs().Changing() })
 		time.Sleep(5 * time.Second)
 		apply(t, nodes[0], epochs.Request{Action: epochs.ActionCancel})
 		time.Sleep(5 * time.Second)
@@ -137,8 +138,8 @@ func TestAJoinIsCancelledWhileTheNodeIsDown(t *testing.T) {
 			return nil
 		}
 		d := w.start(cfg, addrOf(4))
-		w.await(time.Minute, "it has heard of it", func() bool { return d.Heard() == 2 })
-		w.await(time.Minute, "all are prepared", func() bool {
+		poll.Eventually(w.t, time.Minute, "it has heard of it", func() bool { return d.Heard() == 2 })
+		poll.Eventually(w.t, time.Minute, "all are prepared", func() bool {
 			return !slices.ContainsFunc(nodes, func(c *Cluster) bool { return !c.Epochs().Changing() })
 		})
 		w.kill(d)

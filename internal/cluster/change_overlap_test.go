@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -26,7 +27,7 @@ func slowly(cfg *Config, epoch uint64, done *atomic.Bool) {
 // awaitFilling waits until all others hold what is theirs in the newest epoch, and only one member is waited for.
 func (w *world) awaitFilling(c *Cluster, id ring.NodeID) {
 	w.t.Helper()
-	w.await(time.Minute, "one is waited for, alone", func() bool {
+	poll.Eventually(w.t, time.Minute, "one is waited for, alone", func() bool {
 		s := c.live()
 		return len(s.Layouts) > 1 && slices.Equal(s.Behind(epochs.Sync), []ring.NodeID{id})
 	})
@@ -34,7 +35,7 @@ func (w *world) awaitFilling(c *Cluster, id ring.NodeID) {
 
 func (w *world) awaitDead(c *Cluster, id ring.NodeID) {
 	w.t.Helper()
-	w.await(time.Minute, "dead", func() bool { return !c.Alive(id) })
+	poll.Eventually(w.t, time.Minute, "dead", func() bool { return !c.Alive(id) })
 }
 
 // A joining member is never filled, and is removed, or its join is taken back. The next epoch takes long to be filled, too.
@@ -65,7 +66,7 @@ func TestNobodyReadsByAnEpochThatWasNeverFilled(t *testing.T) {
 					apply(t, nodes[0], epochs.Request{Action: epochs.ActionCancel})
 				}
 				began := time.Now()
-				w.await(time.Minute, "the next epoch is filled", func() bool {
+				poll.Eventually(w.t, time.Minute, "the next epoch is filled", func() bool {
 					for _, c := range nodes {
 						if e := c.Epochs(); e.Reading().Epoch() != 1 {
 							t.Fatalf("%s reads by epoch %d of %v", c.cfg.Name, e.Reading().Epoch(), c.Progress().Live)
@@ -104,7 +105,7 @@ func TestAChangeWaitsForTheOneBefore(t *testing.T) {
 			_, err := nodes[0].Apply(t.Context(), epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
 			result <- err
 		}()
-		w.await(time.Minute, "the status names what waits", func() bool {
+		poll.Eventually(w.t, time.Minute, "the status names what waits", func() bool {
 			asked := func(c *Cluster, what string) bool {
 				return strings.Contains(strings.Join(c.Progress().Waiting, "; "), what)
 			}
@@ -138,7 +139,7 @@ func TestALostMemberIsRemovedWhileAChangeWaitsForIt(t *testing.T) {
 				w.kill(nodes[3])
 				w.awaitDead(nodes[0], cfgs[3].Self)
 				apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
-				w.await(time.Minute, "all know of it", func() bool { return nodes[1].Epochs().Changing() })
+				poll.Eventually(w.t, time.Minute, "all know of it", func() bool { return nodes[1].Epochs().Changing() })
 				now := nodes[:3]
 				if by == "a removal" {
 					apply(t, nodes[1], epochs.Request{Action: epochs.ActionRemove, Node: "d"})
@@ -183,7 +184,7 @@ func TestALeaveIsTakenBackByAMemberThatStays(t *testing.T) {
 		_, nodes := w.four()
 		_, done := nodes[1].Begin() // which holds up every change
 		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
-		w.await(time.Minute, "d leaves", func() bool { return nodes[3].Epochs().Changing() })
+		poll.Eventually(w.t, time.Minute, "d leaves", func() bool { return nodes[3].Epochs().Changing() })
 		if _, err := nodes[3].Apply(t.Context(), epochs.Request{Action: epochs.ActionCancel}); !errors.Is(err, epochs.ErrRequest) || !strings.Contains(err.Error(), "ask one of a, b, c") {
 			t.Errorf("d takes its own leave back: %v", err)
 		}
@@ -221,7 +222,7 @@ func leaverLearnsAChange(t *testing.T, takenBack bool) {
 		before := d.Ring().Layout()
 		_, done := nodes[1].Begin() // which holds up every change
 		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
-		w.await(time.Minute, "d leaves", func() bool { return d.Epochs().Changing() })
+		poll.Eventually(w.t, time.Minute, "d leaves", func() bool { return d.Epochs().Changing() })
 		w.mu.Lock()
 		for _, c := range stay { // gossip passes, and does not tell d that the leave has ended
 			w.cut[[2]*Cluster{c, d}], w.cut[[2]*Cluster{d, c}] = true, true
@@ -243,7 +244,7 @@ func leaverLearnsAChange(t *testing.T, takenBack bool) {
 			t.Fatal(err)
 		}
 		w.awaitDown([]*Cluster{d}, stay...)
-		w.await(10*time.Minute, "d asks nobody any more", func() bool { return len(d.asks) == 0 })
+		poll.Eventually(w.t, 10*time.Minute, "d asks nobody any more", func() bool { return len(d.asks) == 0 })
 		w.mu.Lock()
 		clear(w.cut) // calls arrive, and gossip does not yet
 		w.mu.Unlock()
@@ -310,7 +311,7 @@ func TestANewMemberReadsByTheLatestEpochThatAnybodyReadsBy(t *testing.T) {
 		if err := e.setAsked(joinAsked); err != nil {
 			t.Fatal(err)
 		}
-		if err := e.take(t.Context(), s); err != nil {
+		if err := e.prepareAndAdopt(t.Context(), s); err != nil {
 			t.Fatal(err)
 		}
 		if got := e.Ring().Epoch(); got != 3 {
@@ -338,7 +339,7 @@ func TestNoEpochEndsByARemovalThatAMemberHasNotHeardOf(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		done()
 		near, far := nodes[:3:3], nodes[3:]
-		w.await(time.Minute, "e alone is waited for", func() bool {
+		poll.Eventually(w.t, time.Minute, "e alone is waited for", func() bool {
 			return slices.Equal(nodes[0].live().Behind(epochs.SyncAck), []ring.NodeID{cfgs[4].Self})
 		})
 		w.apart(near, far)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -136,7 +137,7 @@ func (w *world) markDead(c *Cluster) {
 // awaitEpoch waits until the nodes have only that epoch left.
 func (w *world) awaitEpoch(d time.Duration, epoch uint64, nodes ...*Cluster) {
 	w.t.Helper()
-	w.await(d, "one epoch", func() bool {
+	poll.Eventually(w.t, d, "one epoch", func() bool {
 		return !slices.ContainsFunc(nodes, func(c *Cluster) bool {
 			e := c.Epochs()
 			return e == nil || e.Changing() || e.Base().Epoch() != epoch
@@ -220,7 +221,7 @@ func TestWhoHasLeftCanBeStoppedAtOnce(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, nodes := w.abc()
 		d := w.start(w.config("d", abc), addrOf(4))
-		w.await(time.Minute, "joining", func() bool { return d.Epochs() != nil })
+		poll.Eventually(w.t, time.Minute, "joining", func() bool { return d.Epochs() != nil })
 		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 		w.awaitText(time.Minute, d, "has left the cluster")
 		w.kill(d)
@@ -233,7 +234,7 @@ func TestARemovedNodeIsRefused(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		cfgs, nodes := w.four()
 		w.kill(nodes[3])
-		w.await(time.Minute, "dead", func() bool { return !nodes[0].Alive(cfgs[3].Self) })
+		poll.Eventually(w.t, time.Minute, "dead", func() bool { return !nodes[0].Alive(cfgs[3].Self) })
 		apply(t, nodes[0], epochs.Request{Action: epochs.ActionRemove, Node: "d"})
 		w.awaitEpoch(time.Minute, 3, nodes[:3]...)
 		d := w.start(cfgs[3], addrOf(4))
@@ -292,12 +293,12 @@ func TestAWipedMemberIsReplacedBeforeItAsks(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		cfgs, nodes := w.abc()
 		w.kill(nodes[1])
-		w.await(time.Minute, "dead", func() bool { return !nodes[2].Alive(cfgs[1].Self) })
+		poll.Eventually(w.t, time.Minute, "dead", func() bool { return !nodes[2].Alive(cfgs[1].Self) })
 		wiped := w.config("b", abc)
 		wiped.Self = nodeID("b, wiped")
 		var stored *memState
 		b := w.startWith(wiped, addrOf(2), func(*Cluster) { stored = wiped.State.(*memState).copy() })
-		w.await(time.Minute, "it is known", func() bool {
+		poll.Eventually(w.t, time.Minute, "it is known", func() bool {
 			_, err := nodes[2].Apply(t.Context(), epochs.Request{Action: epochs.ActionReplace, Node: "b"})
 			return err == nil
 		})
@@ -313,7 +314,7 @@ func TestAnEpochSettlesWhenNoWriteGoesByOlderOnes(t *testing.T) {
 		_, nodes := w.abc()
 		e, done := nodes[1].Begin()
 		d := w.start(w.config("d", abc), addrOf(4))
-		w.await(time.Minute, "two epochs", func() bool { return nodes[0].Epochs().Changing() })
+		poll.Eventually(w.t, time.Minute, "two epochs", func() bool { return nodes[0].Epochs().Changing() })
 		time.Sleep(time.Minute)
 		for _, n := range append(nodes, d) {
 			if got := n.Epochs(); !got.Changing() || got.FullySettled() {
@@ -348,7 +349,7 @@ func TestReadsGoByTheOldEpochUntilAllIsHeld(t *testing.T) {
 		}
 		d := w.start(cfg, addrOf(4))
 		all := append(nodes, d)
-		w.await(time.Minute, "settled", func() bool {
+		poll.Eventually(w.t, time.Minute, "settled", func() bool {
 			return !slices.ContainsFunc(all, func(c *Cluster) bool { e := c.Epochs(); return e == nil || !e.FullySettled() })
 		})
 		time.Sleep(time.Minute)
@@ -413,6 +414,7 @@ func TestNodesThatPrepareAnswerEachOther(t *testing.T) {
 		}
 		w.awaitReady(time.Minute, again...)
 		w.awaitWhole(time.Minute, again...)
+		w.awaitVoters(again...)
 		apply(t, again[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 3})
 		w.awaitEpoch(time.Minute, 3, again...)
 		if asked.Load() < 4 {
@@ -430,7 +432,7 @@ func TestANodeWithOtherPartitionsReplacesNobody(t *testing.T) {
 		wiped.Self, wiped.Partitions = nodeID("b, wiped"), 2*wiped.Partitions
 		b := w.start(wiped, addrOf(2))
 		w.awaitText(time.Minute, b, "partitions")
-		w.await(time.Minute, "the old one is dead", func() bool { return !nodes[0].Alive(nodes[1].cfg.Self) })
+		poll.Eventually(w.t, time.Minute, "the old one is dead", func() bool { return !nodes[0].Alive(nodes[1].cfg.Self) })
 		_, err := nodes[0].Apply(t.Context(), epochs.Request{Action: epochs.ActionReplace, Node: "b"})
 		if !errors.Is(err, epochs.ErrRequest) || !strings.Contains(err.Error(), "--partitions") {
 			t.Error(err)
@@ -445,7 +447,7 @@ func TestACrashedMemberHoldsAChangeUp(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				cfgs, nodes := w.four()
 				w.kill(nodes[3])
-				w.await(time.Minute, "dead", func() bool { return !nodes[0].Alive(cfgs[3].Self) })
+				poll.Eventually(w.t, time.Minute, "dead", func() bool { return !nodes[0].Alive(cfgs[3].Self) })
 				apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 3})
 				time.Sleep(5 * time.Minute)
 				for _, n := range nodes[:3] {

@@ -101,7 +101,7 @@ func (c *Cluster) force(ctx context.Context, names []string) (ring.Layout, error
 		return ring.Layout{}, err
 	}
 	s.Layouts = append(s.Layouts, next)
-	err = c.note(s)
+	err = c.storeDecided(s)
 	if now := c.decidedState().Newest(); now.Epoch >= next.Epoch && now.Hash() != next.Hash() { // heard of while this node promised
 		return ring.Layout{}, &ConflictError{*now}
 	}
@@ -116,7 +116,8 @@ func (c *Cluster) force(ctx context.Context, names []string) (ring.Layout, error
 	if err := c.awaitForced(ctx, next); err != nil {
 		return next, err
 	}
-	c.log.Warn("a majority of the members was given up by force", "op", "force", "epoch", next.Epoch, "lineage", lineageText(next.Lineages), "members", epochs.Names(next), "given_up", strings.Join(names, ","))
+	c.log.Warn("a majority of the members was removed with --force, so writes that only they held are lost; "+
+		"wipe their data before they return", "op", "force", "epoch", next.Epoch, "lineage", lineageText(next.Lineages), "members", epochs.Names(next), "given_up", strings.Join(names, ","))
 	return next, nil
 }
 
@@ -129,7 +130,7 @@ func (c *Cluster) mayForce(now, next ring.Layout) error {
 	left := now
 	left.Members = slices.DeleteFunc(slices.Clone(now.Members), func(m ring.Member) bool { return next.IsRemoved(m.ID) })
 	if len(left.Members) > 0 {
-		return epochs.Refuse("%s leaves the cluster, and cannot have others go on by force: ask one of %s", c.cfg.Name, epochs.Names(left))
+		return epochs.Refuse("%s leaves the cluster, so it cannot force a removal: ask one of %s", c.cfg.Name, epochs.Names(left))
 	}
 	if r := c.Ring(); r != nil {
 		if _, holds := r.Layout().Member(c.cfg.Self); holds {
@@ -171,7 +172,7 @@ func (c *Cluster) hearAll(ctx context.Context) error {
 		return err
 	})
 	if err != nil {
-		return epochs.Refuse("all who are left have to tell which epochs they know: %s. Ask again in 20 s, and name those that are lost for good, too", strings.ReplaceAll(err.Error(), "\n", "; "))
+		return epochs.Refuse("all remaining members must report their epochs: %s. Ask again in 20 s, and name those that are lost for good, too", strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	return nil
 }
@@ -194,7 +195,7 @@ func (c *Cluster) gatherPromises(ctx context.Context, next ring.Layout) error {
 	if failed == nil {
 		return epochs.Refuse("%d of %d members are left and vote, which is a majority: remove the others without force", voters.Load(), len(now.Members))
 	}
-	return epochs.Refuse("all who are left have to agree: %s. Ask again in 20 s, and name those that are lost for good, too", strings.ReplaceAll(failed.Error(), "\n", "; "))
+	return epochs.Refuse("all remaining members must agree: %s. Ask again in 20 s, and name those that are lost for good, too", strings.ReplaceAll(failed.Error(), "\n", "; "))
 }
 
 // callForce returns the answer to a message: whether a node that has promised has a vote, or whether one that has stored the removal uses it.
@@ -242,7 +243,7 @@ func (c *Cluster) onForce(ctx context.Context, from ring.NodeID, m *forceMessage
 		return votes, c.givePromise(ctx, from, m.layout)
 	case forceAsk:
 		if !c.has(m.layout) {
-			return false, errors.New("this node is about no such removal")
+			return false, errors.New("this node knows of no such removal")
 		}
 		return false, nil
 	case forceHold:

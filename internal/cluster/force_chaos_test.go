@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -22,7 +23,7 @@ import (
 func TestNoOrderOfForcedRemovalsDividesThoseWhoAreLeft(t *testing.T) {
 	tier.Heavy(t)
 	used, seeds := 0, uint64(24)
-	if testing.Short() { // for the race detector
+	if tier.Race {
 		seeds = 6
 	}
 	for seed := range seeds {
@@ -188,7 +189,7 @@ func (c *forceChaos) end() {
 	}
 	for i, n := range c.nodes {
 		if _, is := newest.Member(n.cfg.Self); is {
-			c.w.await(3*time.Minute, fmt.Sprintf("seed %d: a change by %s", c.seed, n.cfg.Name), func() bool {
+			poll.Eventually(c.w.t, 3*time.Minute, fmt.Sprintf("seed %d: a change by %s", c.seed, n.cfg.Name), func() bool {
 				return c.ask(n, epochs.Request{Action: epochs.ActionUpdate, Node: newest.Members[0].Name, Weight: 20 + i}) == nil && n.Ready() == nil
 			})
 		}

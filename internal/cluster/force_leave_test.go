@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -31,7 +32,7 @@ func (w *world) leaverAndLost(ready bool, told func(nodes []*Cluster)) (cfgs []C
 	w.awaitVoters(nodes...)
 	_, done = nodes[1].Begin()
 	apply(w.t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "f"})
-	w.await(time.Minute, "f leaves", func() bool { return nodes[5].Epochs().Changing() && nodes[1].Epochs().Changing() })
+	poll.Eventually(w.t, time.Minute, "f leaves", func() bool { return nodes[5].Epochs().Changing() && nodes[1].Epochs().Changing() })
 	left, lost := []*Cluster{nodes[0], nodes[1], nodes[5]}, nodes[2:5]
 	w.apart(left, lost)
 	w.awaitDown(left, lost...)
@@ -55,7 +56,7 @@ func TestAForcedRemovalNeedsWhoLeaves(t *testing.T) {
 		w.apart(nodes[:2], nodes[2:])
 		w.awaitWhole(time.Minute, nodes[2:]...)
 		apply(t, lost[0], epochs.Request{Action: epochs.ActionRemove, Node: "a"})
-		w.await(time.Minute, "f goes along", func() bool { return nodes[5].Epochs().Newest().Epoch() == 3 })
+		poll.Eventually(w.t, time.Minute, "f goes along", func() bool { return nodes[5].Epochs().Newest().Epoch() == 3 })
 		done()
 		w.together()
 		w.awaitText(time.Minute, a, "removed from the cluster")
@@ -70,7 +71,7 @@ func TestWhoLeavesMayHoldAForcedRemoval(t *testing.T) {
 		cfgs, nodes, done := w.leaverAndLost(false, func([]*Cluster) {})
 		a, b, lost, f := nodes[0], nodes[1], nodes[2:5], nodes[5]
 		apply(t, a, forced("c,d,e"))
-		w.await(time.Minute, "b and f know of it", func() bool { return b.Heard() == 3 && f.Epochs().Newest().Epoch() == 3 })
+		poll.Eventually(w.t, time.Minute, "b and f know of it", func() bool { return b.Heard() == 3 && f.Epochs().Newest().Epoch() == 3 })
 		done()
 		w.kill(a)
 		w.kill(f)
@@ -99,11 +100,11 @@ func TestAForcedRemovalTakesBackALeaveThatHasEnded(t *testing.T) {
 		defer done()
 		f := nodes[5]
 		s := w.promisedTo(nodes[0], "c", "d", "e")
-		if err := f.note(s); err != nil {
+		if err := f.storeDecided(s); err != nil {
 			t.Fatal(err)
 		}
 		f.hear(epochs.State{Layouts: s.Layouts[1:2]})
-		w.await(time.Minute, "f has heard that", func() bool { return f.Epochs() == nil })
+		poll.Eventually(w.t, time.Minute, "f has heard that", func() bool { return f.Epochs() == nil })
 		if f.Gone() {
 			t.Error("f may be stopped")
 		}
@@ -117,7 +118,7 @@ func TestWhoLeavesGoesOnWhenNobodyElseIsLeft(t *testing.T) {
 		_, done := nodes[1].Begin()
 		defer done()
 		apply(t, nodes[1], epochs.Request{Action: epochs.ActionLeave, Node: "a"})
-		w.await(time.Minute, "a leaves", func() bool { return nodes[0].Epochs().Changing() })
+		poll.Eventually(w.t, time.Minute, "a leaves", func() bool { return nodes[0].Epochs().Changing() })
 		w.lose(nodes[:1], nodes[1:]...)
 		apply(t, nodes[0], forced("b,c"))
 		w.awaitEpoch(time.Minute, 3, nodes[0])

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -30,7 +31,7 @@ func (w *world) promisedOnWhatIsForgotten() (cfgs []Config, nodes []*Cluster) {
 	w.awaitDown(nodes[:3], nodes[3:]...)
 	first := w.promisedTo(b, "d", "e", "f", "g")
 	for _, n := range nodes[1:3] {
-		if err := n.note(first); err != nil {
+		if err := n.storeDecided(first); err != nil {
 			w.t.Fatal(err)
 		}
 	}
@@ -44,7 +45,7 @@ func (w *world) promisedOnWhatIsForgotten() (cfgs []Config, nodes []*Cluster) {
 	w.together()
 	w.awaitWhole(5*time.Minute, append(slices.Clone(back), c)...)
 	c.offer(first)
-	w.await(time.Minute, "c forgets it", func() bool { return c.Heard() == 1 })
+	poll.Eventually(w.t, time.Minute, "c forgets it", func() bool { return c.Heard() == 1 })
 	return cfgs, nodes
 }
 
@@ -94,7 +95,7 @@ func TestAPromiseEndsWhenTheOthersAreBack(t *testing.T) {
 		w.awaitDown(b, others...)
 		a := w.start(cfgs[0], addrOf(1))
 		w.apart([]*Cluster{a}, others)
-		w.await(5*time.Minute, "a has forgotten it", func() bool { return a.pending() == nil })
+		poll.Eventually(w.t, 5*time.Minute, "a has forgotten it", func() bool { return a.pending() == nil })
 		w.together()
 		time.Sleep(2 * time.Minute)
 		w.awaitReady(time.Minute, append(others, a, b[0])...)
@@ -110,14 +111,14 @@ func TestAForcedRemovalIsForgottenOnce(t *testing.T) {
 		w.awaitDown(nodes[:3], others...)
 		s := w.promisedTo(a, "d", "e", "f", "g")
 		for _, n := range []*Cluster{a, c} {
-			if err := n.note(s); err != nil {
+			if err := n.storeDecided(s); err != nil {
 				t.Fatal(err)
 			}
 		}
 		w.together()
 		w.apart([]*Cluster{a, c}, nodes[3:])
 		w.apart([]*Cluster{a, c}, nodes[1:2])
-		w.await(5*time.Minute, "b has heard the others", func() bool { return b.promised() == nil })
+		poll.Eventually(w.t, 5*time.Minute, "b has heard the others", func() bool { return b.promised() == nil })
 		w.lose(nodes[:3], others...)
 		w.together()
 		w.apart(nodes[1:2], nodes[2:3])
@@ -159,7 +160,7 @@ func TestAForcedRemovalOfOneMoreStopsNobodyWhoIsBack(t *testing.T) {
 		s := w.promisedTo(a, "d", "e", "f", "g")
 		w.kill(b)
 		for _, n := range []*Cluster{a, c} {
-			if err := n.note(s); err != nil {
+			if err := n.storeDecided(s); err != nil {
 				t.Fatal(err)
 			}
 			n.offer(s)
@@ -188,7 +189,7 @@ func TestAForcedRemovalIsToldToNobodyWhenTheOthersAreBack(t *testing.T) {
 				w.awaitDown(nodes[:2], nodes[2:]...)
 				s := w.promisedTo(nodes[0], "c", "d", "e")
 				w.apart(nodes[:1], nodes[1:2])
-				if err := nodes[0].note(s); err != nil {
+				if err := nodes[0].storeDecided(s); err != nil {
 					t.Fatal(err)
 				}
 				if restarted {
@@ -213,7 +214,7 @@ func TestAForcedRemovalIsToldToNobodyWhenTheOthersAreBack(t *testing.T) {
 				time.Sleep(4 * time.Second)
 				w.together()
 				w.awaitWhole(5*time.Minute, nodes...)
-				w.await(time.Minute, "a forgets it", func() bool { return nodes[0].pending() == nil })
+				poll.Eventually(w.t, time.Minute, "a forgets it", func() bool { return nodes[0].pending() == nil })
 				w.awaitReady(time.Minute, nodes...)
 			})
 		})
@@ -228,7 +229,7 @@ func TestWhoHearsALostMemberSaysSo(t *testing.T) {
 		w.lose(nodes[:2], nodes[2:]...)
 		s := w.promisedTo(a, "c", "d", "e")
 		w.apart(nodes[:1], nodes[1:2])
-		if err := a.note(s); err != nil {
+		if err := a.storeDecided(s); err != nil {
 			t.Fatal(err)
 		}
 		e := w.start(cfgs[4], addrOf(5))
@@ -268,7 +269,7 @@ func TestAForcedRemovalThatWasMadeOutlivesTheNextOne(t *testing.T) {
 		w.lose(nodes[1:3], a)
 
 		s := w.promisedTo(b, "a")
-		if err := b.note(s); err != nil {
+		if err := b.storeDecided(s); err != nil {
 			t.Fatal(err)
 		}
 		a = w.start(cfgs[0], addrOf(1))
@@ -293,7 +294,7 @@ func TestALostAnswerMakesNoForcedRemoval(t *testing.T) {
 		w.loseCall[c] = EndpointForce
 		w.mu.Unlock()
 		for _, n := range nodes[:3] {
-			if err := n.note(s); err != nil {
+			if err := n.storeDecided(s); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -344,7 +345,7 @@ func TestAForcedRemovalThatIsBeingStoredIsNotRefused(t *testing.T) {
 		a, b := nodes[0], nodes[1]
 		w.lose(nodes[:2], nodes[2:]...)
 		s := w.promisedTo(a, "c", "d", "e")
-		if err := a.note(s); err != nil {
+		if err := a.storeDecided(s); err != nil {
 			t.Fatal(err)
 		}
 		answer := make(chan error, 1)
@@ -357,7 +358,7 @@ func TestAForcedRemovalThatIsBeingStoredIsNotRefused(t *testing.T) {
 				runtime.Gosched()
 			}
 		}
-		if err := b.note(s); err != nil {
+		if err := b.storeDecided(s); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-answer; err != nil {
@@ -387,7 +388,7 @@ func TestAForcedRemovalIsMadeWithTheNextOne(t *testing.T) {
 			_, err := a.Apply(t.Context(), forced("d,e,f,g"))
 			answer <- err
 		}()
-		w.await(time.Minute, "b uses it", func() bool { return b.Epochs().Newest().Epoch() == 2 })
+		poll.Eventually(w.t, time.Minute, "b uses it", func() bool { return b.Epochs().Newest().Epoch() == 2 })
 		w.lose(nodes[:2], c)
 		apply(t, b, forced("c"))
 		if err := <-answer; err != nil {
@@ -419,7 +420,7 @@ func TestTwoForcedRemovalsAtOnceHoldUpNobody(t *testing.T) {
 		w.lose(nodes[:2], nodes[2:]...)
 		one, two := w.crossedRemovals(a, b, "c", "d", "e")
 		for n, s := range map[*Cluster]epochs.State{a: one, b: two} {
-			if err := n.note(s); err != nil {
+			if err := n.storeDecided(s); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -445,7 +446,7 @@ func TestAnotherForcedRemovalDoesNotKeepAMemberFromItsOwn(t *testing.T) {
 			one, two := w.crossedRemovals(a, b, "c", "d", "e")
 			w.apart(nodes[:1], nodes[1:2])
 			for n, s := range map[*Cluster]epochs.State{a: one, b: two} {
-				if err := n.note(s); err != nil {
+				if err := n.storeDecided(s); err != nil {
 					t.Fatal(err)
 				}
 				n.offer(s)
@@ -462,7 +463,7 @@ func TestAnotherForcedRemovalDoesNotKeepAMemberFromItsOwn(t *testing.T) {
 // awaitForced repeats a command until it succeeds.
 func (w *world) awaitForced(n *Cluster, names string) {
 	w.t.Helper()
-	w.await(5*time.Minute, "they go on alone", func() bool {
+	poll.Eventually(w.t, 5*time.Minute, "they go on alone", func() bool {
 		ctx, cancel := context.WithTimeout(w.t.Context(), 20*time.Second)
 		defer cancel()
 		_, err := n.Apply(ctx, forced(names))
@@ -483,7 +484,7 @@ func TestAnOlderCopyHoldsUpNoForcedRemoval(t *testing.T) {
 		w.lose(nodes[:2], nodes[2:]...)
 		s := w.promisedTo(a, "c", "d", "e")
 		w.kill(b)
-		if err := a.note(s); err != nil {
+		if err := a.storeDecided(s); err != nil {
 			t.Fatal(err)
 		}
 		a.offer(s)
@@ -513,7 +514,7 @@ func TestAMemberThatHearsOfAnotherForcedRemovalForgetsItsOwn(t *testing.T) {
 			t.Fatal(err)
 		}
 		for n, s := range map[*Cluster]epochs.State{a: one, b: two} {
-			if err := n.note(s); err != nil {
+			if err := n.storeDecided(s); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -522,7 +523,7 @@ func TestAMemberThatHearsOfAnotherForcedRemovalForgetsItsOwn(t *testing.T) {
 		w.loseCall[b] = EndpointForce
 		w.mu.Unlock()
 		c.offer(one)
-		w.await(time.Minute, "c has stored it", func() bool { return c.Heard() == 2 })
+		poll.Eventually(w.t, time.Minute, "c has stored it", func() bool { return c.Heard() == 2 })
 		w.lose(nodes[1:3], a)
 		b.offer(two)
 		w.awaitForced(b, "a,d,e,f,g")

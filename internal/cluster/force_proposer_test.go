@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -78,7 +79,7 @@ func TestAForcedRemovalThatCouldNotBeStoredIsAskedForAgain(t *testing.T) {
 		s := w.promisedTo(a, "d", "e", "f", "g")
 		w.kill(b)
 		for _, n := range []*Cluster{a, c} {
-			if err := n.note(s); err != nil {
+			if err := n.storeDecided(s); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -146,7 +147,7 @@ func TestAForcedRemovalGivesWayToADecidedEpoch(t *testing.T) {
 			}
 			s.Layouts = append(s.Layouts, next)
 			go func() {
-				if err := a.note(s); err != nil {
+				if err := a.storeDecided(s); err != nil {
 					t.Error(err)
 				}
 			}()
@@ -176,12 +177,12 @@ func TestAForcedRemovalNeedsAllWhoAreLeft(t *testing.T) {
 		disk.hook = func() { w.apart(nodes[:1], nodes[1:2]) }
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		if _, err := a.Apply(ctx, forced("c,d,e")); err == nil || !strings.Contains(err.Error(), "waits until all who are left have stored it") {
+		if _, err := a.Apply(ctx, forced("c,d,e")); err == nil || !strings.Contains(err.Error(), "all remaining members have stored it") {
 			t.Errorf("without b: %v", err)
 		}
 		w.together()
 		w.apart(nodes[:1], nodes[1:])
-		w.await(time.Minute, "b goes on with the others", func() bool { return b.Epochs().Newest().Epoch() == 2 })
+		poll.Eventually(w.t, time.Minute, "b goes on with the others", func() bool { return b.Epochs().Newest().Epoch() == 2 })
 		w.together()
 		w.awaitEpoch(5*time.Minute, 2, nodes...)
 	})
@@ -217,7 +218,7 @@ func (w *world) comeBackUnprepared(n int, majority bool) {
 	w.awaitDown(nodes[:2], lost...)
 	w.awaitDown(lost, a, b)
 	apply(w.t, a, forced("c,d,e"[:2*n-5]))
-	w.await(time.Minute, "b knows of it", func() bool { return b.Heard() == 2 })
+	poll.Eventually(w.t, time.Minute, "b knows of it", func() bool { return b.Heard() == 2 })
 	time.Sleep(10 * time.Second)
 	w.together()
 	w.apart(nodes[:1], nodes[1:])
@@ -229,7 +230,7 @@ func (w *world) comeBackUnprepared(n int, majority bool) {
 	}
 	time.Sleep(time.Minute) // b hears of it
 	prepared.Store(true)
-	w.await(time.Minute, "b goes by an epoch 2", func() bool { return b.Epochs().Newest().Epoch() == 2 })
+	poll.Eventually(w.t, time.Minute, "b goes by an epoch 2", func() bool { return b.Epochs().Newest().Epoch() == 2 })
 	w.together()
 	w.awaitEpoch(time.Minute, 2, a, b)
 }
@@ -242,12 +243,12 @@ func TestAForcedRemovalDoesNotForgetWhoLeaves(t *testing.T) {
 		left, lost, f := nodes[:2], nodes[2:5], nodes[5]
 		_, done := nodes[1].Begin() // which holds up the end of the leave
 		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "f"})
-		w.await(time.Minute, "f leaves", func() bool { return f.Epochs().Changing() })
+		poll.Eventually(w.t, time.Minute, "f leaves", func() bool { return f.Epochs().Changing() })
 		w.apart(left, nodes[2:])
 		w.awaitDown(left, nodes[2:]...)
 		w.awaitDown(nodes[2:], left...)
 		apply(t, lost[0], epochs.Request{Action: epochs.ActionRemove, Node: "a"})
-		w.await(time.Minute, "f knows", func() bool { return f.Epochs().Newest().Epoch() == 3 })
+		poll.Eventually(w.t, time.Minute, "f knows", func() bool { return f.Epochs().Newest().Epoch() == 3 })
 		w.lose([]*Cluster{f}, lost...)
 		done()
 		if _, err := nodes[0].Apply(t.Context(), forced("c,d,e")); !errors.Is(err, epochs.ErrRequest) || !strings.Contains(err.Error(), "f does not answer either") {
@@ -492,13 +493,13 @@ func TestWhoHasStoredAForcedRemovalCanBeRemoved(t *testing.T) {
 		w.awaitDown(nodes[:2], nodes[2:]...)
 		w.awaitDown(nodes[2:], nodes[:2]...)
 		apply(t, a, forced("c,d,e"))
-		w.await(time.Minute, "b knows of it", func() bool { return left[0].Heard() == 2 })
+		poll.Eventually(w.t, time.Minute, "b knows of it", func() bool { return left[0].Heard() == 2 })
 		time.Sleep(10 * time.Second)
 		w.kill(a)
 		w.together()
 		w.awaitDown(left, a)
 		for _, n := range left[1:] {
-			w.await(time.Minute, "all meet", func() bool { return n.Alive(cfgs[1].Self) })
+			poll.Eventually(w.t, time.Minute, "all meet", func() bool { return n.Alive(cfgs[1].Self) })
 		}
 		apply(t, left[1], epochs.Request{Action: epochs.ActionRemove, Node: "a"})
 		w.lose(left[1:], left[0])
@@ -521,9 +522,11 @@ func TestAForcedRemovalIsMadeWithoutItsProposer(t *testing.T) {
 		w.lose(nodes[:3], nodes[3:]...)
 		disk.hook = func() { w.apart(nodes[:1], nodes[2:3]) }
 		go func() { _, _ = a.Apply(t.Context(), forced("d,e,f,g")) }()
-		w.await(time.Minute, "b knows of it", func() bool { return b.Heard() == 2 })
+		poll.Eventually(w.t, time.Minute, "b knows of it", func() bool { return b.Heard() == 2 })
 		w.lose(nodes[1:3], a)
-		w.await(time.Minute, "they use it", func() bool { return b.Epochs().Newest().Epoch() == 2 && c.Epochs().Newest().Epoch() == 2 })
+		poll.Eventually(w.t, time.Minute, "they use it", func() bool {
+			return b.Epochs().Newest().Epoch() == 2 && c.Epochs().Newest().Epoch() == 2
+		})
 		apply(t, c, epochs.Request{Action: epochs.ActionRemove, Node: "a"})
 		w.awaitEpoch(time.Minute, 3, b, c)
 	})
@@ -571,7 +574,7 @@ func TestARemovalThatWasNeverMadeStopsNobody(t *testing.T) {
 		w.together()
 		w.awaitWhole(5*time.Minute, back...)
 		apply(t, lost[0], epochs.Request{Action: epochs.ActionRemove, Node: "b"})
-		w.await(time.Minute, "c follows", func() bool { return c.Epochs().Newest().Epoch() == 2 })
+		poll.Eventually(w.t, time.Minute, "c follows", func() bool { return c.Epochs().Newest().Epoch() == 2 })
 		a := w.start(cfgs[0], addrOf(1))
 		w.awaitEpoch(5*time.Minute, 2, append(back, a)...)
 		w.awaitReady(time.Minute, append(back, a)...)
@@ -592,7 +595,7 @@ func TestAProposerThatIsBackAtOnceStopsNobody(t *testing.T) {
 		w.awaitWhole(5*time.Minute, back...)
 		_, done := b.Begin()
 		apply(t, lost[0], epochs.Request{Action: epochs.ActionRemove, Node: "a"})
-		w.await(time.Minute, "b follows", func() bool { return b.Epochs().Newest().Epoch() == 2 })
+		poll.Eventually(w.t, time.Minute, "b follows", func() bool { return b.Epochs().Newest().Epoch() == 2 })
 		a := w.start(cfgs[0], addrOf(1))
 		w.awaitText(time.Minute, a, "removed from the cluster")
 		done()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -41,7 +42,7 @@ func (w *world) lose(seenBy []*Cluster, nodes ...*Cluster) {
 
 func (w *world) awaitDown(seenBy []*Cluster, nodes ...*Cluster) {
 	w.t.Helper()
-	w.await(5*time.Minute, "seen as down", func() bool { // who misses many others doubts himself first
+	poll.Eventually(w.t, 5*time.Minute, "seen as down", func() bool { // who misses many others doubts himself first
 		return !slices.ContainsFunc(seenBy, func(s *Cluster) bool {
 			return slices.ContainsFunc(nodes, func(n *Cluster) bool { return s.Alive(n.cfg.Self) })
 		})
@@ -88,9 +89,9 @@ func TestAMajorityIsGivenUp(t *testing.T) {
 
 		// One comes back with its old disk. It is refused, also after a restart, and also out of reach of the others.
 		c := w.start(cfgs[2], addrOf(3))
-		w.await(time.Minute, "it is out of service", func() bool { return c.Ready() != nil })
+		poll.Eventually(w.t, time.Minute, "it is out of service", func() bool { return c.Ready() != nil })
 		w.awaitText(time.Minute, c, "empty directory")
-		w.await(time.Minute, "that is on its disk", func() bool { return cfgs[2].State.(*memState).saved(keyBehind) > 0 })
+		poll.Eventually(w.t, time.Minute, "that is on its disk", func() bool { return cfgs[2].State.(*memState).saved(keyBehind) > 0 })
 		for _, n := range left {
 			if n.Alive(c.cfg.Self) || n.Ready() != nil {
 				t.Errorf("%s: the one given up is alive, or it does not serve: %v", n.cfg.Name, n.Ready())
@@ -124,7 +125,7 @@ func TestWhoWasRefusedFirstIsLeftBehindForGood(t *testing.T) {
 		}
 		c = w.start(cfgs[2], addrOf(3))
 		c.Refused(nodes[0].cfg.Self, err.Error())
-		w.await(2*time.Minute, "that is on its disk", func() bool { return cfgs[2].State.(*memState).saved(keyBehind) > 0 })
+		poll.Eventually(w.t, 2*time.Minute, "that is on its disk", func() bool { return cfgs[2].State.(*memState).saved(keyBehind) > 0 })
 		w.awaitText(time.Minute, c, "left behind: a, b went on without this node")
 	})
 }
@@ -144,12 +145,12 @@ func TestALostSideThatRunsOnDragsNobodyBack(t *testing.T) {
 		for _, name := range []string{"a", "b"} {
 			apply(t, lost[0], epochs.Request{Action: epochs.ActionRemove, Node: name})
 		}
-		w.await(2*time.Minute, "they have gone on", func() bool {
+		poll.Eventually(w.t, 2*time.Minute, "they have gone on", func() bool {
 			return !slices.ContainsFunc(lost, func(c *Cluster) bool { e := c.Epochs(); return e.Changing() || e.Base().Epoch() != 3 })
 		})
 		joined := w.start(w.config("g", "c@10.0.0.3:7000"), addrOf(7)) // and somebody has joined them
 		w.apart(left, []*Cluster{joined})
-		w.await(2*time.Minute, "joined", func() bool { return joined.Ready() == nil })
+		poll.Eventually(w.t, 2*time.Minute, "joined", func() bool { return joined.Ready() == nil })
 		lost = append(lost, joined)
 		w.together()
 		for _, c := range lost {
@@ -186,7 +187,9 @@ func TestTwoForcedSidesStayApart(t *testing.T) {
 		}
 		w.together()
 		for i, n := range nodes {
-			w.await(2*time.Minute, n.cfg.Name+" says that there are two", func() bool { return strings.Contains(n.Apart(), "two sides were forced apart") })
+			poll.Eventually(w.t, 2*time.Minute, n.cfg.Name+" says that there are two", func() bool {
+				return strings.Contains(n.Apart(), "two sides were forced apart")
+			})
 			other := nodes[(i+2)%4]
 			if n.Ready() != nil || n.Alive(other.cfg.Self) || n.Ring().Layout().Hash() == other.Ring().Layout().Hash() {
 				t.Errorf("%s: %v", n.cfg.Name, n.Ready())
@@ -322,7 +325,7 @@ func (w *world) lostProposer(n *Cluster, stored bool, lost ...string) {
 	w.t.Helper()
 	s := w.promisedTo(n, lost...)
 	if stored {
-		if err := n.note(s); err != nil {
+		if err := n.storeDecided(s); err != nil {
 			w.t.Fatal(err)
 		}
 	}
@@ -373,7 +376,7 @@ func TestAProposerThatWasGivenUpStops(t *testing.T) {
 
 func (w *world) awaitEpochAtLeast(d time.Duration, epoch uint64, nodes ...*Cluster) {
 	w.t.Helper()
-	w.await(d, "an epoch", func() bool {
+	poll.Eventually(w.t, d, "an epoch", func() bool {
 		return !slices.ContainsFunc(nodes, func(c *Cluster) bool { return c.Epochs().Newest().Epoch() < epoch })
 	})
 }
@@ -385,7 +388,7 @@ func TestAChangeUnderWayIsForcedToo(t *testing.T) {
 		left := nodes[:2]
 		w.lose(nodes[:4], nodes[4])
 		apply(t, nodes[0], epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 3}) // it waits for e
-		w.await(time.Minute, "all know it", func() bool {
+		poll.Eventually(w.t, time.Minute, "all know it", func() bool {
 			return !slices.ContainsFunc(nodes[:4], func(c *Cluster) bool { return c.Epochs().Newest().Epoch() != 2 })
 		})
 		w.lose(left, nodes[2:4]...)
@@ -430,7 +433,7 @@ func TestAForcedRemovalNamesWhoDoesNotTellItsEpochs(t *testing.T) {
 			w.mu.Lock()
 			w.loseCall[nodes[1]] = EndpointLive
 			w.mu.Unlock()
-			if _, err := nodes[0].Apply(t.Context(), forced("d,e,f,g")); err == nil || !strings.Contains(err.Error(), "they know: b: ") {
+			if _, err := nodes[0].Apply(t.Context(), forced("d,e,f,g")); err == nil || !strings.Contains(err.Error(), "their epochs: b: ") {
 				t.Fatal(err)
 			}
 		}
@@ -446,7 +449,7 @@ func TestAForcedRemovalCountsInWhoHasJoinedMeanwhile(t *testing.T) {
 		time.Sleep(time.Minute) // the others tell no more of them
 		cfg := w.config("f", "c@10.0.0.3:7000")
 		f := w.start(cfg, addrOf(6))
-		w.await(time.Minute, "f is a member", func() bool { return f.Epochs() != nil })
+		poll.Eventually(w.t, time.Minute, "f is a member", func() bool { return f.Epochs() != nil })
 		w.lose([]*Cluster{f}, nodes[2:]...)
 		a, b := w.start(cfgs[0], addrOf(1)), w.start(cfgs[1], addrOf(2))
 		w.awaitWhole(time.Minute, a, b)
@@ -504,7 +507,7 @@ func TestAForcedRemovalOfAnEarlierProgram(t *testing.T) {
 			}
 		}
 		s.Layouts = append(s.Layouts, next)
-		if err := a.note(s); err != nil {
+		if err := a.storeDecided(s); err != nil {
 			t.Fatal(err)
 		}
 		a.offer(s)
@@ -616,7 +619,7 @@ func joinerIsGivenUp(t *testing.T, w *world, how string, away time.Duration) {
 
 	s := w.promisedTo(a, "c", "d", "e", "f")
 	w.kill(b)
-	if err := a.note(s); err != nil {
+	if err := a.storeDecided(s); err != nil {
 		t.Fatal(err)
 	}
 	a.offer(s)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/paxos"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -17,7 +19,7 @@ import (
 // never wiped, so it votes once and every layout that ever exists must be the same.
 func TestNoOrderOfCrashesWipesAndCutsForksTheFirstEpoch(t *testing.T) {
 	founded, seeds := 0, 40
-	if testing.Short() { // for the race detector
+	if tier.Race {
 		seeds = 10
 	}
 	for seed := range uint64(seeds) {
@@ -107,7 +109,7 @@ func TestAStrangerOfALostSideIsNoFork(t *testing.T) {
 		w.awaitDown(rest, left...)
 		g := w.start(w.config("g", "a@10.0.0.1:7000,c@10.0.0.3:7000"), addrOf(7))
 		w.apart(left, []*Cluster{g})
-		w.await(2*time.Minute, "g is a member", func() bool { e := g.Epochs(); return e != nil && e.Newest().Epoch() == 2 })
+		poll.Eventually(w.t, 2*time.Minute, "g is a member", func() bool { e := g.Epochs(); return e != nil && e.Newest().Epoch() == 2 })
 		w.lose(left, rest...)
 		apply(t, nodes[0], forced("c,d,e"))
 		w.awaitEpoch(2*time.Minute, 2, left...)
@@ -156,14 +158,16 @@ func TestAForcedRemovalTakesBackALeave(t *testing.T) {
 			w.kill(n)
 		}
 		w.awaitDown([]*Cluster{a, b}, nodes[2:]...)
-		w.await(time.Minute, "a has heard that it leaves", func() bool { return a.Epochs() != nil && a.Epochs().Newest().Epoch() == 2 })
+		poll.Eventually(w.t, time.Minute, "a has heard that it leaves", func() bool {
+			return a.Epochs() != nil && a.Epochs().Newest().Epoch() == 2
+		})
 		if _, err := a.Apply(t.Context(), forced("c,d,e")); !errors.Is(err, epochs.ErrRequest) || !strings.Contains(err.Error(), "ask one of b") {
 			t.Error(err)
 		}
 		apply(t, b, forced("c,d,e"))
 		w.awaitEpoch(2*time.Minute, 3, a, b)
 		apply(t, b, epochs.Request{Action: epochs.ActionLeave, Node: "a"})
-		w.await(2*time.Minute, "b is alone", func() bool { return !b.Epochs().Changing() && b.Epochs().Base().Epoch() == 4 })
+		poll.Eventually(w.t, 2*time.Minute, "b is alone", func() bool { return !b.Epochs().Changing() && b.Epochs().Base().Epoch() == 4 })
 		w.awaitText(time.Minute, a, "this node has left the cluster (epoch 4)")
 	})
 }

@@ -54,7 +54,7 @@ func (c *Cluster) evaluate() error {
 			return nil
 		}
 		if err != nil {
-			c.log.Error("the founding of the cluster is held up", "op", "found", "err", err)
+			c.log.Error("cannot found the cluster, so this node is not ready; mend the cause in err", "op", "found", "err", err)
 			c.mu.Lock()
 			c.wait = err.Error()
 			c.mu.Unlock()
@@ -121,7 +121,8 @@ func (c *Cluster) checkFork() {
 		}
 	}
 	if fork != "" && fork != c.fork {
-		c.log.Error("layouts have forked", "op", "cluster", "err", fork)
+		c.log.Error("two nodes hold different layouts of one epoch, so the cluster has forked; follow the advice in err",
+			"op", "cluster", "err", fork)
 	}
 	c.fork = fork
 }

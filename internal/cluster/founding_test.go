@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/proof/gossipnet"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -149,7 +150,7 @@ func TestAFounderWipedDuringTheVoteCannotForkTheFirstEpoch(t *testing.T) {
 		w.net.Cut(addrOf(2), addrOf(3)) // c never hears B1
 		c := w.start(w.config("c", abc), addrOf(3))
 		// a and B1 hear all three through a; c hears of B1 by gossip through a, and of its vote.
-		w.await(time.Minute, "a and b voted", func() bool {
+		poll.Eventually(w.t, time.Minute, "a and b voted", func() bool {
 			return a.metaNow().Vote != digest{} && b1.metaNow().Vote != digest{}
 		})
 		b1.Kill()
@@ -335,7 +336,7 @@ func TestOfTwoNewNodesWithOneNameOneStays(t *testing.T) {
 		}
 		w.start(w.config("b", abc), addrOf(2)) // through which they hear of each other
 		older, younger := w.start(one, addrOf(1)), w.start(two, addrOf(5))
-		w.await(time.Minute, "fatal", func() bool { return len(younger.Fatal()) == 1 })
+		poll.Eventually(w.t, time.Minute, "fatal", func() bool { return len(younger.Fatal()) == 1 })
 		w.awaitText(time.Second, older, "is also called")
 		younger.Kill()
 		w.awaitText(time.Minute, older, "waiting for founder c")
@@ -390,7 +391,7 @@ func TestEventsTellOfPeersAndEpoch(t *testing.T) {
 		c := w.start(w.config("c", abc), addrOf(3))
 		w.awaitReady(time.Minute, a, b, c)
 		w.stop(b)
-		w.await(10*time.Second, "b dead", func() bool { return !a.Alive(nodeID("b")) })
+		poll.Eventually(w.t, 10*time.Second, "b dead", func() bool { return !a.Alive(nodeID("b")) })
 		synctest.Wait()
 		var epoch, alive, dead int
 		for len(seen) > 0 {

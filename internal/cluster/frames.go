@@ -48,7 +48,8 @@ func (f framed) Save(name string, data []byte) error {
 		if j != nil && j.Add != nil {
 			f.c.spawn(func() {
 				if err := j.Add(); err != nil {
-					f.c.log.Warn("a copy of the data directory from before this change of members may pass as the latest one", "op", "save", "err", err)
+					f.c.log.Warn("cannot write a layout change to the journal, "+
+						"so peers may not detect an older directory copy of this node; check the disk", "op", "save", "err", err)
 				}
 			})
 		}
@@ -111,8 +112,8 @@ func (c *Cluster) tellFrames(ctx context.Context) {
 	c.before, c.latest = c.latest, m.frame
 	starts := map[ring.NodeID]uint64{}
 	for id, p := range c.peers {
-		if p.alive && !p.telling && (p.told < m.frame || p.toldStart != p.Start || time.Since(p.toldAt) > tellAgain) && c.state.Member(id) {
-			p.telling, starts[id] = true, p.Start
+		if p.alive && !p.sending && (p.sentFrame < m.frame || p.sentStart != p.Start || time.Since(p.sentAt) > tellAgain) && c.state.Member(id) {
+			p.sending, starts[id] = true, p.Start
 		}
 	}
 	c.mu.Unlock()
@@ -122,14 +123,15 @@ func (c *Cluster) tellFrames(ctx context.Context) {
 			defer cancel()
 			b, err := c.peersRPC.Call(ctx, id, EndpointFrame, m.encode())
 			if known, bad := decodeFrame(b); err == nil && bad == nil && known.frame > j.Synced() { // a virtual machine was put back, with its memory
-				c.refused(id, ErrRolledBack, fmt.Sprintf("%s: this process had told of frame %d of its journal, which now ends before that; bring it back with an empty directory as a new node", RolledBack, known.frame))
+				c.refused(id, ErrRolledBack, fmt.Sprintf("%s: this process had reported frame %d of its journal, which now ends before that; %s",
+					RolledBack, known.frame, copyAdvice))
 			}
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			if p := c.peers[id]; p != nil {
-				p.telling = false
+				p.sending = false
 				if err == nil {
-					p.told, p.toldStart, p.toldAt = m.frame, start, time.Now()
+					p.sentFrame, p.sentStart, p.sentAt = m.frame, start, time.Now()
 				}
 			}
 		})
@@ -149,8 +151,8 @@ func (c *Cluster) KnownToAll() error {
 		if m.ID == c.cfg.Self || p != nil && p.heard && p.Capabilities&CapHoldRemovals == 0 {
 			continue
 		}
-		if p == nil || p.toldStart != p.Start || p.told < c.before {
-			return fmt.Errorf("%s has not heard how far the journal of this node is", m.Name)
+		if p == nil || p.sentStart != p.Start || p.sentFrame < c.before {
+			return fmt.Errorf("%s has not confirmed this node's journal position", m.Name)
 		}
 	}
 	return nil
@@ -170,6 +172,7 @@ func (c *Cluster) serveFrame(_ context.Context, from ring.NodeID, body []byte) (
 
 func (c *Cluster) saveFrames(urgent bool) {
 	if err := c.accepted.saveFrames(urgent); err != nil {
-		c.log.Warn("frames of peers could not be stored", "op", "save", "err", err)
+		c.log.Warn("cannot store how far the peers' journals are, so an older directory copy of a peer may go undetected; check the disk",
+			"op", "save", "err", err)
 	}
 }

@@ -1,19 +1,15 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log"
-	"log/slog"
 	"net"
 	"net/netip"
 	"os"
 	"strconv"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/dunlindb/dunlin/ring"
@@ -264,44 +260,4 @@ func (c *Cluster) bodyNow() *body {
 		b.Progress = c.state.Table.Encode()
 	}
 	return b
-}
-
-// gossipLog turns memberlist's "[WARN] memberlist: …" lines into slog records, until it is closed: memberlist's Shutdown
-// does not wait for a probe under way, which would log into a node that is over.
-type gossipLog struct {
-	log    *slog.Logger
-	mu     sync.RWMutex // held while a line is written, so that close waits for it
-	closed bool
-}
-
-func (g *gossipLog) close() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.closed = true
-}
-
-func (g *gossipLog) Write(p []byte) (int, error) {
-	g.mu.RLock()
-	defer g.mu.RUnlock()
-	if g.closed {
-		return len(p), nil
-	}
-	line := string(bytes.TrimSpace(p))
-	level := slog.LevelDebug
-	if end := strings.Index(line, "] "); strings.HasPrefix(line, "[") && end > 0 {
-		switch line[1:end] {
-		case "ERR", "ERROR":
-			level = slog.LevelWarn
-		case "WARN":
-			level = slog.LevelInfo
-		}
-		line = line[end+2:]
-	}
-	line = strings.TrimPrefix(line, "memberlist: ")
-	// We report these ourselves, once and with advice.
-	if strings.HasPrefix(line, "ignoring alive message") || strings.HasPrefix(line, "Conflicting address") {
-		level = slog.LevelDebug
-	}
-	g.log.Log(context.Background(), level, line, "op", "gossip")
-	return len(p), nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 const abcd = abc + ",d@10.0.0.4:7000"
@@ -60,7 +61,7 @@ func TestAOneWayCutHeals(t *testing.T) {
 		for _, to := range []int{2, 3, 4} {
 			w.net.CutOneWay(addrOf(1), addrOf(to))
 		}
-		w.await(2*time.Minute, "a is not heard", func() bool { return !n[1].Alive(nodeID("a")) && !n[3].Alive(nodeID("a")) })
+		poll.Eventually(w.t, 2*time.Minute, "a is not heard", func() bool { return !n[1].Alive(nodeID("a")) && !n[3].Alive(nodeID("a")) })
 		w.net.HealAll()
 		w.awaitWhole(time.Minute, n...)
 	})
@@ -103,7 +104,7 @@ func TestOneCrashedNodeComesBackWithANewAddress(t *testing.T) {
 		n[1].Kill()
 		cfgs[1].RPCAddr = "b:8101"
 		n[1] = w.start(cfgs[1], addrOf(22))
-		w.await(time.Minute, "all know b's new address", func() bool {
+		poll.Eventually(w.t, time.Minute, "all know b's new address", func() bool {
 			for _, i := range []int{0, 2, 3} {
 				if addr, _ := n[i].Address(nodeID("b")); addr != "b:8101" || !n[i].Alive(nodeID("b")) {
 					return false
@@ -145,7 +146,7 @@ func TestAGracefulStopIsNoticedAtOnce(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, n := w.abcd()
 		w.stop(n[3])
-		w.await(2*time.Second, "d is gone", func() bool {
+		poll.Eventually(w.t, 2*time.Second, "d is gone", func() bool {
 			return !n[0].Alive(nodeID("d")) && !n[1].Alive(nodeID("d")) && !n[2].Alive(nodeID("d"))
 		})
 		if _, ok := n[0].Ring().Layout().Member(nodeID("d")); !ok {
@@ -356,7 +357,7 @@ func TestWhoConnectsIsLookedForAtOnce(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, n := w.abcd()
 		w.kill(n[2])
-		w.await(time.Minute, "its death is noticed", func() bool { return !n[0].Alive(n[2].cfg.Self) })
+		poll.Eventually(w.t, time.Minute, "its death is noticed", func() bool { return !n[0].Alive(n[2].cfg.Self) })
 		for _, x := range []struct {
 			who  *Cluster
 			more uint64

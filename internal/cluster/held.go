@@ -128,7 +128,7 @@ func (c *Cluster) allHold(ctx context.Context, l ring.Layout) error {
 		}
 		return errOver
 	case err != nil:
-		return fmt.Errorf("a forced removal is made when all who are left have stored it: %w", err)
+		return fmt.Errorf("a forced removal takes effect only when all remaining members have stored it: %w", err)
 	}
 	c.setMade(l)
 	return nil
@@ -237,9 +237,9 @@ func (c *Cluster) awaitForced(ctx context.Context, l ring.Layout) error {
 	case err != nil && made:
 		return fmt.Errorf("%w: epoch %d: %w", ErrNotPrepared, l.Epoch, err)
 	case err != nil:
-		return fmt.Errorf("the removal waits until all who are left have stored it: start those that do not answer, or ask again and name them, too: %w", err)
+		return fmt.Errorf("the removal waits until all remaining members have stored it: start those that do not answer, or ask again and name them, too: %w", err)
 	}
-	return epochs.Refuse("%w: a member that is left hears those that were named, or went on with them. If they are stopped, ask again", errOver)
+	return epochs.Refuse("%w: a remaining member still reaches the named members, or has made a later change with them. If they are stopped, ask again", errOver)
 }
 
 // askAll asks members at once, and returns what those say that refuse or do not answer.

@@ -111,7 +111,9 @@ func (c *Cluster) checkCopies() {
 		}
 	}
 	if 2*refused > len(c.layout.Members) {
-		c.stopServingLocked(outage{cause: causeCopy, text: RolledBack + ": this node takes most members for older copies. If the cluster was restored, this node was not: bring it back with an empty directory. If not, the others are older copies"})
+		c.stopServingLocked(outage{cause: causeCopy, text: RolledBack + ": most members seem to run on older copies of their directories. " +
+			`If you put a copy back on this node too, keep its directory and follow "Directory copies" in the manual. ` +
+			"If you restored the cluster without this node, start it with an empty directory. Otherwise the others are older copies"})
 	}
 }
 
@@ -228,7 +230,8 @@ func (c *Cluster) checkLive(id ring.NodeID, h *hello) error {
 	defer c.mu.Unlock()
 	p := c.peers[id]
 	if p != nil && p.alive && p.heard && !slices.Contains(h.Starts, p.meta.Start) {
-		return fmt.Errorf("%w: node %s is alive at %s with a start that this directory does not know; bring it back with an empty directory as a new node", ErrRolledBack, id, p.GossipAddr)
+		return fmt.Errorf("%w: node %s is alive at %s with a start that this directory does not know; %s",
+			ErrRolledBack, id, p.GossipAddr, copyAdvice)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -77,7 +78,7 @@ func TestARestoredDirectoryIsSeenByGossipAlone(t *testing.T) {
 		n[1].Kill()
 		backup := cfgs[1].State.(*memState).copy()
 		b := w.start(cfgs[1], addrOf(2))
-		w.await(time.Minute, "the others have heard of the later start", func() bool {
+		poll.Eventually(w.t, time.Minute, "the others have heard of the later start", func() bool {
 			return startHeard(n[0], "b") == b.start && startHeard(n[2], "b") == b.start
 		})
 		b.Kill()

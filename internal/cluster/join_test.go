@@ -11,6 +11,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/paxos"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -101,7 +102,7 @@ func TestAMemberStopsAlthoughANewOneDoesNotAnswer(t *testing.T) {
 				w.cut[[2]*Cluster{c, d}] = true
 			}
 		})
-		w.await(time.Minute, "d is let in", func() bool {
+		poll.Eventually(w.t, time.Minute, "d is let in", func() bool {
 			return !slices.ContainsFunc(nodes, func(c *Cluster) bool { return !c.live().Member(d.cfg.Self) })
 		})
 		time.Sleep(5 * time.Second) // it asks again
@@ -128,7 +129,9 @@ func TestAWithdrawnRequestMakesNoMember(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, nodes := w.abc()
 		d := w.start(w.config("d", abc), addrOf(4))
-		w.await(time.Minute, "d has asked", func() bool { return nodes[0].askedBy(d) || nodes[1].askedBy(d) || nodes[2].askedBy(d) })
+		poll.Eventually(w.t, time.Minute, "d has asked", func() bool {
+			return nodes[0].askedBy(d) || nodes[1].askedBy(d) || nodes[2].askedBy(d)
+		})
 		if d.Withdraw(t.Context()) {
 			t.Error("it becomes a member")
 		}
@@ -206,7 +209,7 @@ func TestAWithdrawalHearsOfAnUndecidedVote(t *testing.T) {
 			t.Fatal("it is told that it becomes no member")
 		}
 		proposer.Load().Kill()
-		w.await(time.Minute, "it is a member", func() bool { return d.Load().Epochs() != nil })
+		poll.Eventually(w.t, time.Minute, "it is a member", func() bool { return d.Load().Epochs() != nil })
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/paxos"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -80,7 +81,7 @@ func TestTheLastWordOfWhoLeavesIsHeardThoughAMessageIsLost(t *testing.T) {
 		w.awaitFilling(b, two.Self)
 		w.kill(a)
 		filled.Store(true)
-		w.await(time.Minute, "b has said all", func() bool { return b.live().Table[two.Self].SyncAck == 2 })
+		poll.Eventually(w.t, time.Minute, "b has said all", func() bool { return b.live().Table[two.Self].SyncAck == 2 })
 		w.awaitDown([]*Cluster{b}, a)
 
 		w.mu.Lock()
@@ -138,7 +139,7 @@ func (w *world) dieLeaving(nodes []*Cluster) {
 	w.t.Helper()
 	_, done := nodes[3].Begin() // holds the leave up
 	apply(w.t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
-	w.await(time.Minute, "all know of it", func() bool {
+	poll.Eventually(w.t, time.Minute, "all know of it", func() bool {
 		return !slices.ContainsFunc(nodes, func(c *Cluster) bool { return !c.Epochs().Changing() })
 	})
 	w.kill(nodes[3])
@@ -163,7 +164,7 @@ func TestAMemberThatIsBackIsNotRemovedForANewNode(t *testing.T) {
 				wiped := w.config("d", abc)
 				wiped.Self, wiped.Replace = nodeID("d, wiped"), true
 				d := w.start(wiped, addrOf(5))
-				w.await(time.Minute, "it has asked", func() bool {
+				poll.Eventually(w.t, time.Minute, "it has asked", func() bool {
 					return slices.ContainsFunc(nodes[:3], func(c *Cluster) bool { return c.askedBy(d) })
 				})
 				w.mu.Lock()
@@ -178,7 +179,7 @@ func TestAMemberThatIsBackIsNotRemovedForANewNode(t *testing.T) {
 				time.Sleep(3 * time.Second) // the removal is proposed
 				cfgs[3].Fresh = false
 				back := w.start(cfgs[3], addrOf(4))
-				w.await(10*time.Second, "d is back", func() bool {
+				poll.Eventually(w.t, 10*time.Second, "d is back", func() bool {
 					return !slices.ContainsFunc(nodes[:3], func(c *Cluster) bool { return !c.Alive(back.cfg.Self) })
 				})
 				time.Sleep(3 * time.Second)
@@ -271,7 +272,7 @@ func TestALeaverThatIsRefusedHandsOverBeforeItIsGone(t *testing.T) {
 			t.Errorf("after a restart it has not handed over, and says: %v", d.Ready())
 		}
 		told.Store(true)
-		w.await(time.Minute, "it has left", d.Gone)
+		poll.Eventually(w.t, time.Minute, "it has left", d.Gone)
 	})
 }
 
@@ -305,7 +306,7 @@ func TestALeaverThatIsTakenBackIsNotGoneBeforeItHasHandedOver(t *testing.T) {
 		if _, err := nodes[0].Change(t.Context(), "cancel", back); err != nil {
 			t.Fatal(err)
 		}
-		w.await(time.Minute, "d hears of it", func() bool { return d.Heard() == 3 })
+		poll.Eventually(w.t, time.Minute, "d hears of it", func() bool { return d.Heard() == 3 })
 		time.Sleep(time.Second)
 		if d.Gone() || strings.Contains(d.Ready().Error(), "empty directory") {
 			t.Errorf("it knows that it is a member of epoch 3, has not handed over, and says: %v", d.Ready())
@@ -324,7 +325,7 @@ func TestALeaverThatMissedAChangeEndsItsEpochsBeforeItComesBack(t *testing.T) {
 		before := nodes[3].Ring().Layout()
 		_, done := nodes[1].Begin() // which holds up the leave
 		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
-		w.await(time.Minute, "d leaves", func() bool { return nodes[3].Epochs().Changing() })
+		poll.Eventually(w.t, time.Minute, "d leaves", func() bool { return nodes[3].Epochs().Changing() })
 		leaving := nodes[3].live()
 		done()
 		w.awaitEpoch(time.Minute, 2, stay...)
@@ -378,12 +379,12 @@ func TestALeaverThatIsTakenBackAndRemovedSaysSo(t *testing.T) {
 		before := d.Ring().Layout()
 		apply(t, nodes[0], epochs.Request{Action: epochs.ActionLeave, Node: "d"})
 		w.awaitEpoch(time.Minute, 2, stay...)
-		w.await(time.Minute, "d has left", d.Gone)
+		poll.Eventually(w.t, time.Minute, "d has left", d.Gone)
 		back := func(newest ring.Layout, _ []ring.Layout) (ring.Layout, error) { return newest.Back(before) }
 		if _, err := nodes[0].Change(t.Context(), "cancel", back); err != nil {
 			t.Fatal(err)
 		}
-		w.await(time.Minute, "d hears of it", func() bool { return d.Heard() == 3 })
+		poll.Eventually(w.t, time.Minute, "d hears of it", func() bool { return d.Heard() == 3 })
 		w.kill(d)
 		w.awaitDown(stay, d)
 		apply(t, nodes[0], epochs.Request{Action: epochs.ActionRemove, Node: "d"})
@@ -421,7 +422,7 @@ func TestALeaverThatIsTakenBackAndRefusedIsNotGone(t *testing.T) {
 		if _, err := nodes[0].Change(t.Context(), "cancel", back); err != nil {
 			t.Fatal(err)
 		}
-		w.await(time.Minute, "d hears of it", func() bool { return d.Heard() == 3 })
+		poll.Eventually(w.t, time.Minute, "d hears of it", func() bool { return d.Heard() == 3 })
 		time.Sleep(time.Second)
 		if d.Gone() {
 			t.Fatal("it is gone before the refusal")

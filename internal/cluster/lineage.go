@@ -44,10 +44,11 @@ func (c *Cluster) meetLineage(l ring.Layout, id ring.NodeID, name string) bool {
 		return false // or it learns the lineage from here
 	}
 	// Apart: two sides were forced. Nobody is left on both, so each goes on for itself.
-	text := fmt.Sprintf("%s (%s) go by another lineage (%s) of this cluster than this node (%s): two sides were forced apart, and neither sees what the other writes; choose one, export what is wanted of the other, and bring its nodes back with empty directories",
+	text := fmt.Sprintf("%s (%s) belong to another lineage (%s) of this cluster than this node (%s): two sides were forced apart, and neither sees what the other writes; choose one, export what is wanted of the other, and bring its nodes back with empty directories",
 		name, epochs.Names(l), lineageText(l.Lineages), lineageText(c.layout.Lineages))
 	if c.apart != text {
-		c.log.Error("two lineages of one cluster", "op", "force", "err", text)
+		c.log.Error("two sides of the cluster were forced apart, and do not see each other's writes; follow the advice in err",
+			"op", "force", "err", text)
 	}
 	c.apart, c.apartAt = text, time.Now()
 	return false
@@ -56,7 +57,8 @@ func (c *Cluster) meetLineage(l ring.Layout, id ring.NodeID, name string) bool {
 // tellBehind logs that a node is about that was given up. mu is held.
 func (c *Cluster) tellBehind(name string) {
 	if c.quiet("behind "+name, time.Now()) {
-		c.log.Warn("a node that was given up by force is about; it is refused, and has to come back with an empty directory", "op", "force", "peer", name)
+		c.log.Warn("a node that was removed with --force is still running, and is refused; stop it, and start it with an empty directory",
+			"op", "force", "peer", name)
 	}
 }
 
@@ -91,7 +93,8 @@ func (c *Cluster) keepBehind() {
 		return
 	}
 	if err := c.cfg.State.Save(keyBehind, []byte(text)); err != nil {
-		c.log.Warn("that this node was left behind could not be stored; it is tried again", "op", "force", "err", err)
+		c.log.Warn("cannot store that this node was removed with --force, so it may serve old data after a restart; "+
+			"stop it, and empty its directory", "op", "force", "err", err)
 		return
 	}
 	c.mu.Lock()

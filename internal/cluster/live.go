@@ -16,22 +16,22 @@ import (
 // ErrUnknownEpoch is wrapped by Learn's errors.
 var ErrUnknownEpoch = errors.New("this node does not know that epoch of the layout")
 
-// snapshot is what operations go by, and how many of them do.
+// snapshot is the epochs that operations use, with a count of those operations.
 type snapshot struct {
 	epochs *ring.Epochs
-	ops    *atomic.Int64 // begun by this newest epoch and not done; shared by all snapshots of it
+	ops    *atomic.Int64 // running operations that began under this newest epoch; all its snapshots share the count
 }
 
 // epochView is what this node knows of the live epochs.
 type epochView struct {
 	state         epochs.State
-	layout        *ring.Layout // the newest of state; nil: none
+	layout        *ring.Layout // the newest layout of state, or nil
 	layoutHash    digest
 	changed       chan struct{} // closed when state changes
-	decided       *epochs.State // the newest that was decided and is on the disk; nil: none that is newer than state
-	offered       *epochs.State // what others say of the live epochs, for the adopter
+	decided       *epochs.State // the newest decided state on the disk, or nil if that is not newer than state
+	offered       *epochs.State // a state that another node has sent, and that the adopter has not taken yet
 	heardProgress epochs.Table
-	heardBase     uint64 // the oldest epoch of a node that knows none newer than this one
+	heardBase     uint64 // the oldest live epoch of a peer whose newest epoch is not above this node's
 }
 
 // Epochs returns the live epochs, or nil while this node is a member of none.
@@ -42,7 +42,7 @@ func (c *Cluster) Epochs() *ring.Epochs {
 	return nil
 }
 
-// Ring returns the ownership map that reads go by now, or nil while this node is a member of no live epoch.
+// Ring returns the ownership map that reads use now, or nil while this node is a member of no live epoch.
 func (c *Cluster) Ring() *ring.Ring {
 	if e := c.Epochs(); e != nil {
 		return e.Reading()
@@ -50,8 +50,8 @@ func (c *Cluster) Ring() *ring.Ring {
 	return nil
 }
 
-// Begin is Epochs for an operation that writes. The operation goes by the snapshot to its end, and then calls done, once:
-// an epoch settles when no operation goes by older ones alone.
+// Begin returns the live epochs for an operation that writes. The operation uses them until it ends, and then calls done once. An epoch
+// settles only when all operations that began under older epochs have ended.
 func (c *Cluster) Begin() (e *ring.Epochs, done func()) {
 	for {
 		s := c.snapshot.Load()
@@ -59,7 +59,7 @@ func (c *Cluster) Begin() (e *ring.Epochs, done func()) {
 			return nil, func() {}
 		}
 		s.ops.Add(1)
-		// Whoever took the snapshot away before this line may have seen no operation.
+		// If the snapshot was replaced before the increment, its count may already have been read as zero. Then try again.
 		if now := c.snapshot.Load(); now != nil && now.ops == s.ops {
 			return s.epochs, func() { c.end(s) }
 		}
@@ -73,7 +73,7 @@ func (c *Cluster) end(s *snapshot) {
 	}
 }
 
-// live is the state now. It is not to be changed.
+// live returns the present state. The caller must not change it.
 func (c *Cluster) live() epochs.State {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -88,7 +88,7 @@ func (c *Cluster) install(next epochs.State) error {
 	return c.adopt(next)
 }
 
-// adopt makes a state that is on the disk the present one. The caller holds epochMu, or nobody else has the cluster.
+// adopt makes a stored state the present one. The caller holds epochMu, or the cluster has not started.
 func (c *Cluster) adopt(next epochs.State) error {
 	snap, err := c.snapshotOf(next)
 	if err != nil {
@@ -102,11 +102,11 @@ func (c *Cluster) adopt(next epochs.State) error {
 	}
 	c.mu.Lock()
 	c.state, c.layout, c.layoutHash = next, newest, hash
-	c.wait, c.gone = "", "" // a leave may have been taken back
+	c.wait, c.gone = "", "" // a leave may have been cancelled
 	if snap == nil {
-		c.poisonOutside(newest, removed)
+		c.explainDeparture(newest, removed)
 	}
-	// Who has been let in asks no more. Were it asked for later, a change that takes it out would be undone.
+	// Delete the join requests of members. An old request could add a removed node again.
 	maps.DeleteFunc(c.joins, func(id ring.NodeID, _ joinRequest) bool { return next.Member(id) })
 	c.mu.Unlock()
 	c.removed.Store(&removed)
@@ -120,16 +120,18 @@ func (c *Cluster) adopt(next epochs.State) error {
 	return nil
 }
 
-// poisonOutside tells why a node that was a member serves no more. mu is held.
-func (c *Cluster) poisonOutside(newest *ring.Layout, removed map[ring.NodeID]bool) {
+// explainDeparture records why this node, a former member, no longer serves. The caller holds mu.
+func (c *Cluster) explainDeparture(newest *ring.Layout, removed map[ring.NodeID]bool) {
 	if removed[c.cfg.Self] {
-		c.gone = fmt.Sprintf("this node was removed from the cluster (epoch %d): what its disk holds is never merged back; bring it back with an empty directory as a new node", newest.Epoch)
+		c.gone = fmt.Sprintf("this node was removed from the cluster (epoch %d): what its disk holds is never merged back; "+
+			"bring it back with an empty directory as a new node", newest.Epoch)
 		return
 	}
-	c.gone = fmt.Sprintf("this node has left the cluster (epoch %d): it may be stopped; to come back, start it with an empty directory", newest.Epoch)
+	c.gone = fmt.Sprintf("this node has left the cluster (epoch %d): it may be stopped; "+
+		"to come back, start it with an empty directory", newest.Epoch)
 }
 
-// snapshotOf computes the rings of a state, nil if this node is in none of its layouts.
+// snapshotOf computes the rings of a state. It returns nil if this node is in none of its layouts.
 func (c *Cluster) snapshotOf(s epochs.State) (*snapshot, error) {
 	old := c.snapshot.Load()
 	member := false
@@ -167,7 +169,7 @@ func (c *Cluster) snapshotOf(s epochs.State) (*snapshot, error) {
 	return snap, nil
 }
 
-// wakeWaiters ends every wait of awaitChange.
+// wakeWaiters makes every call of await check its condition again.
 func (c *Cluster) wakeWaiters() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -180,7 +182,7 @@ func (c *Cluster) awaitEpoch(ctx context.Context, epoch uint64) error {
 	return c.await(ctx, func() bool { return c.layout != nil && c.layout.Epoch >= epoch })
 }
 
-// await waits until something holds, which is asked with mu held, whenever the state has changed.
+// await waits until holds returns true. It calls holds with mu held, at once and after each change of the state.
 func (c *Cluster) await(ctx context.Context, holds func() bool) error {
 	for {
 		c.mu.Lock()
@@ -197,23 +199,23 @@ func (c *Cluster) await(ctx context.Context, holds func() bool) error {
 	}
 }
 
-// Learn returns nil once this node knows the epoch or a later one, of which from has told. It asks that node, and waits
-// until this one is prepared for its part in the epoch.
+// Learn returns nil once this node has adopted the epoch or a later one. from is a node that has named the epoch. Learn fetches its state,
+// and waits until this node has prepared for its part.
 func (c *Cluster) Learn(ctx context.Context, from ring.NodeID, epoch uint64) error {
 	if e := c.Epochs(); e != nil && e.Newest().Epoch() >= epoch {
 		return nil
 	}
 	if err := c.fetch(ctx, from); err != nil {
-		return fmt.Errorf("%w: epoch %d, of which %s tells: %w", ErrUnknownEpoch, epoch, from, err)
+		return fmt.Errorf("%w: epoch %d, which %s reported: %w", ErrUnknownEpoch, epoch, from, err)
 	}
 	if err := c.awaitEpoch(ctx, epoch); err != nil {
-		return fmt.Errorf("%w: epoch %d, of which %s tells: %w", ErrUnknownEpoch, epoch, from, err)
+		return fmt.Errorf("%w: epoch %d, which %s reported: %w", ErrUnknownEpoch, epoch, from, err)
 	}
 	return nil
 }
 
-// Settle returns nil once it is on this node's disk that the epoch has settled, as from says: from then on the node
-// refuses operations of older epochs.
+// Settle stores that an epoch has settled, as the node from has reported. When it returns nil, this node refuses operations of older
+// epochs.
 func (c *Cluster) Settle(ctx context.Context, from ring.NodeID, epoch uint64) error {
 	if e := c.Epochs(); e != nil && e.Settled() >= epoch {
 		return nil
@@ -246,19 +248,24 @@ func (c *Cluster) Removed() []ring.NodeID {
 	return s.Newest().Removed
 }
 
-// offer hands over what another node says of the live epochs. An epoch that cannot be adopted must not keep out one of another
-// lineage: the two may have the same number.
+// offer passes another node's state to the adopter. A state of another lineage always replaces the waiting one: that one may be impossible
+// to adopt, and both may have the same epoch.
 func (c *Cluster) offer(s epochs.State) {
 	c.mu.Lock()
-	if c.offered == nil || s.Newest().Epoch > c.offered.Newest().Epoch || s.Newest().Kinship(*c.offered.Newest()) != ring.Same {
+	if c.offered == nil || supersedes(s.Newest(), c.offered.Newest()) {
 		c.offered = &s
 	}
 	c.mu.Unlock()
 	nudge(c.offers)
 }
 
-// adopter prepares this node for epochs that it hears of, and adopts them: one at a time, since to prepare may take a
-// while, and again and again while that fails. A forced removal that this node has stored is tried each time, whatever others offer.
+// supersedes reports whether a layout is newer than a waiting one, or of another lineage.
+func supersedes(l, waiting *ring.Layout) bool {
+	return l.Epoch > waiting.Epoch || l.Kinship(*waiting) != ring.Same
+}
+
+// adopter prepares this node for offered epochs and adopts them, one at a time, because preparing may take long. It retries after a
+// failure. In each pass it also tries a forced removal that this node has stored, whatever other nodes offer.
 func (c *Cluster) adopter(ctx context.Context) {
 	defer c.running.Done()
 	for {
@@ -269,7 +276,7 @@ func (c *Cluster) adopter(ctx context.Context) {
 			stored = nil
 		}
 		c.mu.Unlock()
-		if s != nil && !c.took(ctx, *s) && stored == nil {
+		if s != nil && !c.tryAdopt(ctx, *s) && stored == nil {
 			c.mu.Lock()
 			if c.offered == nil {
 				c.offered = s
@@ -277,7 +284,7 @@ func (c *Cluster) adopter(ctx context.Context) {
 			c.mu.Unlock()
 		}
 		if stored != nil {
-			c.took(ctx, *stored)
+			c.tryAdopt(ctx, *stored)
 		}
 		select {
 		case <-ctx.Done():
@@ -288,31 +295,32 @@ func (c *Cluster) adopter(ctx context.Context) {
 	}
 }
 
-// took is take, and reports whether there is nothing left to try.
-func (c *Cluster) took(ctx context.Context, s epochs.State) bool {
-	err := c.take(ctx, s)
+// tryAdopt adopts the offered epochs, and logs a failure. It returns false if the caller should retry.
+func (c *Cluster) tryAdopt(ctx context.Context, s epochs.State) bool {
+	err := c.prepareAndAdopt(ctx, s)
 	if err == nil || errors.Is(err, errOver) || ctx.Err() != nil {
 		return true
 	}
-	c.log.Warn("a new epoch of the layout cannot be adopted yet", "op", "epoch", "epoch", s.Newest().Epoch, "err", err)
+	c.log.Warn("cannot adopt a new layout yet, so the layout change waits for this node; if this repeats, mend the cause in err",
+		"op", "epoch", "epoch", s.Newest().Epoch, "err", err)
 	return false
 }
 
-// take merges another node's state into this node's. It calls Prepare before it adopts an epoch.
-func (c *Cluster) take(ctx context.Context, s epochs.State) error {
+// prepareAndAdopt merges another node's state into this node's. It calls Prepare before it adopts an epoch.
+func (c *Cluster) prepareAndAdopt(ctx context.Context, s epochs.State) error {
 	now := c.live()
-	next, err := c.joined(now, s)
+	next, err := c.merged(now, s)
 	if err != nil || next == nil {
 		return err
 	}
-	if err := errors.Join(c.note(*next), c.mayGo(*next, 0)); err != nil {
+	if err := errors.Join(c.storeDecided(*next), c.mayGo(*next, 0)); err != nil {
 		return err
 	}
 	if err := c.allHold(ctx, *next.Newest()); err != nil {
 		return err
 	}
-	// Until the epoch was noted, older ones may have ended here, and their partitions may be being dropped.
-	if next, err = c.joined(c.live(), s); err != nil || next == nil {
+	// Merge again: before the epoch was stored, older epochs may have ended here, and the store may be dropping their partitions.
+	if next, err = c.merged(c.live(), s); err != nil || next == nil {
 		return err
 	}
 	if err := c.endLeave(*next); err != nil {
@@ -331,7 +339,7 @@ func (c *Cluster) take(ctx context.Context, s epochs.State) error {
 	}
 	c.epochMu.Lock()
 	defer c.epochMu.Unlock()
-	if next, err = c.joined(c.live(), s); err != nil || next == nil { // trackers moved meanwhile
+	if next, err = c.merged(c.live(), s); err != nil || next == nil { // the progress has changed meanwhile
 		return err
 	}
 	if err := c.install(*next); err != nil {
@@ -340,13 +348,14 @@ func (c *Cluster) take(ctx context.Context, s epochs.State) error {
 	if len(now.Layouts) == 0 {
 		c.belongs()
 	}
-	c.log.Info("a new epoch of the layout", "op", "epoch", "epoch", next.Newest().Epoch, "members", len(next.Newest().Members), "live", len(next.Layouts))
+	c.log.Info("a new epoch of the layout", "op", "epoch", "epoch", next.Newest().Epoch,
+		"members", len(next.Newest().Members), "live", len(next.Layouts))
 	c.inbox.kick()
 	return nil
 }
 
-// endLeave has a node that had left, and is a member again in next, end the epochs in which it was one before. It then prepares as a node that has left,
-// and takes no write by these epochs after it has dropped its copy.
+// endLeave is for a node that has left, and is a member again in next. It ends the epochs of the earlier membership. The node then
+// prepares like one that has left, and accepts no write of those epochs after it has dropped its data.
 func (c *Cluster) endLeave(next epochs.State) error {
 	c.epochMu.Lock()
 	defer c.epochMu.Unlock()
@@ -366,10 +375,10 @@ func (c *Cluster) endLeave(next epochs.State) error {
 	return c.install(s)
 }
 
-// note stores that an epoch was decided, before this node is prepared for it: who asks meanwhile may rely on that, also
-// after a crash.
-func (c *Cluster) note(s epochs.State) error {
-	c.voteMu.Lock() // nothing is promised meanwhile
+// storeDecided stores that an epoch was decided, before this node has prepared for it. A node that asks meanwhile may rely on the answer,
+// also after a crash.
+func (c *Cluster) storeDecided(s epochs.State) error {
+	c.voteMu.Lock() // no promise may be made meanwhile
 	defer c.voteMu.Unlock()
 	now := c.decidedState()
 	kinship := ring.Same
@@ -396,15 +405,15 @@ func (c *Cluster) note(s epochs.State) error {
 	return nil
 }
 
-// Heard is the newest epoch of which this node knows for certain that it was decided, also if it is not prepared for it
-// yet; 0: none.
+// Heard returns the newest epoch that this node knows to be decided, even if it has not prepared for it yet. It returns 0 if there is
+// none.
 func (c *Cluster) Heard() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.heardLocked()
 }
 
-// HeardBy asks a member, which may be this node, for its Heard. This node hears of that epoch, too.
+// HeardBy returns the result of Heard at a member, which may be this node. The member's state is also offered to this node.
 func (c *Cluster) HeardBy(ctx context.Context, member ring.NodeID) (uint64, error) {
 	if member == c.cfg.Self {
 		return c.Heard(), nil
@@ -426,47 +435,32 @@ func (c *Cluster) heardLocked() (epoch uint64) {
 	return epoch
 }
 
-// Hear returns nil once Heard is at least epoch, of which from has told. Unlike Learn it does not wait until this node is
-// prepared: two nodes that need each other's answers for that would wait for ever.
+// Hear returns nil once Heard is at least epoch. from is a node that has named the epoch. Unlike Learn, Hear does not wait until this node
+// has prepared: two nodes that need each other's answers to prepare would wait for ever.
 func (c *Cluster) Hear(ctx context.Context, from ring.NodeID, epoch uint64) error {
 	heard := func() bool { return c.heardLocked() >= epoch }
 	if c.Heard() < epoch {
 		if err := c.fetch(ctx, from); err != nil {
-			return fmt.Errorf("%w: epoch %d, of which %s tells: %w", ErrUnknownEpoch, epoch, from, err)
+			return fmt.Errorf("%w: epoch %d, which %s reported: %w", ErrUnknownEpoch, epoch, from, err)
 		}
 	}
 	if err := c.await(ctx, heard); err != nil {
-		return fmt.Errorf("%w: epoch %d, of which %s tells: %w", ErrUnknownEpoch, epoch, from, err)
+		return fmt.Errorf("%w: epoch %d, which %s reported: %w", ErrUnknownEpoch, epoch, from, err)
 	}
 	return nil
 }
 
-// joined is what comes of now when another node says s; nil if s is nothing new.
-func (c *Cluster) joined(now, s epochs.State) (*epochs.State, error) {
+// merged returns the state that results from now and another node's state s. It returns nil if s adds nothing.
+func (c *Cluster) merged(now, s epochs.State) (*epochs.State, error) {
 	for _, l := range s.Layouts {
-		if l.Cluster != c.cfg.Cluster || l.ClusterID != s.Layouts[0].ClusterID || len(now.Layouts) > 0 && l.ClusterID != now.Layouts[0].ClusterID {
+		mixedIDs := l.ClusterID != s.Layouts[0].ClusterID
+		otherID := len(now.Layouts) > 0 && l.ClusterID != now.Layouts[0].ClusterID
+		if l.Cluster != c.cfg.Cluster || mixedIDs || otherID {
 			return nil, fmt.Errorf("%w: its layout has id %s", ErrOtherCluster, digest(l.ClusterID))
 		}
 	}
 	if len(now.Layouts) == 0 {
-		c.mu.Lock()
-		newcomer, voted := c.asked == joinAsked, c.vote != nil
-		c.mu.Unlock()
-		if !s.Member(c.cfg.Self) || !newcomer { // of an older one: its joining was taken back, and others wait for it
-			return nil, nil // not, or not yet, a member; or one that lost its files
-		}
-		if s.Newest().IsRemoved(c.cfg.Self) { // by force perhaps, and nobody may use that before all who are left have stored it
-			return nil, nil
-		}
-		// The epoch before a join lives until the new member is filled.
-		if _, filled := s.Layouts[0].Member(c.cfg.Self); filled && !voted {
-			return nil, c.rolledBack(0, s.Layouts[0].Epoch)
-		}
-		if p := s.Newest().Partitions; p != c.cfg.Partitions {
-			return nil, fmt.Errorf("the cluster has %d partitions, and this node is set to %d: start it with --partitions %d", p, c.cfg.Partitions, p)
-		}
-		next := s.Clone()
-		return &next, nil
+		return c.firstState(s)
 	}
 	newest := now.Newest().Epoch
 	if s.Newest().Epoch <= newest {
@@ -482,10 +476,35 @@ func (c *Cluster) joined(now, s epochs.State) (*epochs.State, error) {
 	return &next, nil
 }
 
-// rolledBack has the node serve no more, since its directory is an older copy: the others would have waited for it before they went by an epoch
-// alone of which it is a member.
+// firstState is merged for a node that has no layout yet.
+func (c *Cluster) firstState(s epochs.State) (*epochs.State, error) {
+	c.mu.Lock()
+	askedToJoin, voted := c.asked == joinAsked, c.vote != nil
+	c.mu.Unlock()
+	// Any live epoch counts: if the join was cancelled, only an older one has this node, and the others wait for it.
+	if !s.Member(c.cfg.Self) || !askedToJoin {
+		return nil, nil // the node is no member yet, or it is a member that has lost its files
+	}
+	if s.Newest().IsRemoved(c.cfg.Self) { // perhaps by force, which no node may use before all remaining members have stored it
+		return nil, nil
+	}
+	// The epoch before a join lives until the new member is filled.
+	if _, filled := s.Layouts[0].Member(c.cfg.Self); filled && !voted {
+		return nil, c.rolledBack(0, s.Layouts[0].Epoch)
+	}
+	if p := s.Newest().Partitions; p != c.cfg.Partitions {
+		return nil, fmt.Errorf("the cluster has %d partitions, and this node is set to %d: start it with --partitions %d",
+			p, c.cfg.Partitions, p)
+	}
+	next := s.Clone()
+	return &next, nil
+}
+
+// rolledBack takes the node out of service, because its directory is an older copy. The others have ended an epoch with this member,
+// which they do only after it has adopted the next one.
 func (c *Cluster) rolledBack(newest, base uint64) error {
-	err := fmt.Errorf("%w: this node is a member, and others went from epoch %d to %d without it; if the rest of the members serve, bring it back with an empty directory as a new node", ErrRolledBack, newest, base)
+	err := fmt.Errorf("%w: this node is a member, and others went from epoch %d to %d without it; "+
+		"if the rest of the members do not serve, keep this directory; %s", ErrRolledBack, newest, base, copyAdvice)
 	c.stopServing(outage{cause: causeCopy, text: err.Error()})
 	return err
 }

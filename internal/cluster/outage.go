@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -35,7 +36,7 @@ func (c *Cluster) stopServing(o outage) {
 func (c *Cluster) stopServingLocked(o outage) {
 	if first := c.outage.Load(); first == nil || first.hearsay && o.cause == causeLeftBehind {
 		c.outage.Store(&o)
-		c.log.Error("this node stops serving", "op", "cluster", "err", o.text)
+		c.log.Error("this node stops serving, and answers 503; follow the advice in err", "op", "cluster", "err", o.text)
 	}
 }
 
@@ -62,7 +63,11 @@ func (c *Cluster) outForGoodLocked() bool {
 func (c *Cluster) Refused(id ring.NodeID, text string) { c.refused(id, reasonIn(text), text) }
 
 func (c *Cluster) refused(id ring.NodeID, reason error, text string) {
-	c.log.Warn("a peer refused this node", "op", "hello", "peer", id, "reason", text)
+	if errors.Is(reason, ErrRolledBack) {
+		text = strings.Replace(text, oldCopyAdvice, copyAdvice, 1)
+	}
+	c.log.Warn("a peer refused this node, so the two exchange no data; mend the cause in reason",
+		"op", "hello", "peer", id, "reason", text)
 	o := outage{hearsay: true, text: fmt.Sprintf("refused by node %s: %.400s", id, text)}
 	switch {
 	case errors.Is(reason, ErrRolledBack) && !c.peerIsTheStaleCopy(id):

@@ -293,7 +293,8 @@ func readCache[T any](c *Cluster, name string, decode func([]byte) ([]T, error))
 func (c *Cluster) loadPeers() {
 	peers, err := readCache(c, keyPeers, decodePeers)
 	if err != nil {
-		c.log.Warn("the file of known peers is damaged and ignored; peers are found again by the seeds", "op", "load", "err", err)
+		c.log.Warn("the file of known peers is damaged, so this node finds them through its seeds; check the disk",
+			"op", "load", "err", err)
 		return
 	}
 	for _, p := range peers {
@@ -318,6 +319,6 @@ func (c *Cluster) savePeers() {
 	c.mu.Unlock()
 	slices.SortFunc(records, func(a, b peerRecord) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.ID.Compare(b.ID)) })
 	if err := errors.Join(c.cfg.State.Save(keyPeers, encodePeers(records)), c.cfg.State.Save(keyCapabilities, encodeCapabilities(records))); err != nil {
-		c.log.Warn("known peers could not be stored", "op", "save", "err", err)
+		c.log.Warn("cannot store the peers' addresses, so the next start depends on the seeds; check the disk", "op", "save", "err", err)
 	}
 }

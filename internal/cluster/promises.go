@@ -97,7 +97,8 @@ func (c *Cluster) endPromise() {
 		return
 	}
 	if err := c.consent(p.layout); err != nil && !errors.Is(err, errOver) {
-		c.log.Warn("a promise has not ended yet; it is tried again", "op", "force", "err", err)
+		c.log.Warn("cannot withdraw the consent to a forced removal whose members answer again, so layout changes wait; check the disk",
+			"op", "force", "err", err)
 	}
 }
 
@@ -123,7 +124,8 @@ func (c *Cluster) loadForce() error {
 	if len(raw) > 0 {
 		c.behind = true
 		c.outage.Store(&outage{cause: causeLeftBehind, text: string(raw)})
-		c.log.Error("this node stays out of service", "op", "force", "err", string(raw))
+		c.log.Error("this node was removed with --force, and stays out of service; start it with an empty directory",
+			"op", "force", "err", string(raw))
 	}
 	return nil
 }

@@ -43,7 +43,8 @@ func (c *Cluster) checkReach() {
 		c.tellNews(peers[ticks%int64(len(peers))]) // nodes of every release answer news with a call of EndpointLive
 	}
 	if ticks == unreachedAfter {
-		c.log.Error("other nodes do not reach this node", "op", "cluster", "err", c.Unreached())
+		c.log.Error("other nodes do not reach this node, so it gets no writes from them; check --advertise and the firewall",
+			"op", "cluster", "err", c.Unreached())
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 func TestANodeThatNoPeerReachesSaysSo(t *testing.T) {
@@ -17,7 +19,7 @@ func TestANodeThatNoPeerReachesSaysSo(t *testing.T) {
 			defer w.mu.Unlock()
 			w.cut[[2]*Cluster{a, c}], w.cut[[2]*Cluster{b, c}] = true, true
 		})
-		w.await(20*time.Second, "advice", func() bool { return c.Unreached() != "" })
+		poll.Eventually(w.t, 20*time.Second, "advice", func() bool { return c.Unreached() != "" })
 		if text := c.Unreached(); !strings.Contains(text, "--advertise") || !strings.Contains(text, "c:8100") {
 			t.Error(text)
 		}
@@ -25,7 +27,7 @@ func TestANodeThatNoPeerReachesSaysSo(t *testing.T) {
 			t.Errorf("a node that is reached says: %s", text)
 		}
 		w.together()
-		w.await(5*time.Second, "the end of the advice", func() bool { return c.Unreached() == "" })
+		poll.Eventually(w.t, 5*time.Second, "the end of the advice", func() bool { return c.Unreached() == "" })
 	})
 }
 

@@ -15,6 +15,13 @@ const (
 	WasRemoved = "removed from the cluster"
 )
 
+// copyAdvice ends the texts about a rolled back directory. Keeping comes first: after a restore, the good nodes are refused, too.
+const copyAdvice = `if you put directory copies back on purpose, keep this directory and follow "Directory copies" in the manual; ` +
+	"otherwise start the node with an empty directory, and replace the member"
+
+// oldCopyAdvice is what nodes of 0.3 send in its place.
+const oldCopyAdvice = "bring it back with an empty directory as a new node"
+
 var (
 	// ErrRolledBack is wrapped by Verify's errors about a directory that went back in time or exists twice.
 	ErrRolledBack = errors.New(RolledBack)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -170,7 +171,7 @@ func TestWhatALaterDirectoryTellsOfTheSameChangeIsNoProgress(t *testing.T) {
 			nodes[i] = w.startJournaled(cfgs[i], addrOf(i+1))
 		}
 		w.awaitReady(time.Minute, nodes[:3]...)
-		w.await(time.Minute, "they vote", func() bool {
+		poll.Eventually(w.t, time.Minute, "they vote", func() bool {
 			return nodes[0].mayVote() == nil && nodes[1].mayVote() == nil && nodes[2].mayVote() == nil
 		})
 		apply(t, nodes[0], change)

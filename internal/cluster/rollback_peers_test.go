@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // a was alone when its directory was copied, and needed no seeds. Since then b and c have joined. The machine of a is lost, and the copy is started at a new
@@ -137,7 +138,9 @@ func TestANodeIsKnownToAllOnceEachMemberKnowsItsJournal(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		cfgs, nodes := w.journaled(3)
 		known := func(c *Cluster) func() bool { return func() bool { return c.KnownToAll() == nil } }
-		w.await(time.Minute, "all are known", func() bool { return known(nodes[0])() && known(nodes[1])() && known(nodes[2])() })
+		poll.Eventually(w.t, time.Minute, "all are known", func() bool {
+			return known(nodes[0])() && known(nodes[1])() && known(nodes[2])()
+		})
 		w.kill(nodes[2])
 		w.kill(nodes[1])
 		b := w.startJournaled(cfgs[1], addrOf(2))
@@ -152,7 +155,7 @@ func TestANodeIsKnownToAllOnceEachMemberKnowsItsJournal(t *testing.T) {
 			}
 		}
 		w.together()
-		w.await(time.Minute, "c is known", known(c))
+		poll.Eventually(w.t, time.Minute, "c is known", known(c))
 	})
 }
 

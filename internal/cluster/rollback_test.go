@@ -10,6 +10,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/paxos"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -195,12 +196,12 @@ func TestAMemberThatHasToBeFilledAgainHoldsUpTheEndOfAnEpoch(t *testing.T) {
 		cfg := w.config("d", abc)
 		cfg.Incomplete = incomplete(1)
 		d := w.start(cfg, addrOf(4))
-		w.await(time.Minute, "the others know that d holds its part", func() bool {
+		poll.Eventually(w.t, time.Minute, "the others know that d holds its part", func() bool {
 			return !slices.ContainsFunc(nodes, func(c *Cluster) bool { return c.live().Table[cfg.Self].Sync != 2 })
 		})
 		w.kill(d)
 		lacks[0].Store(false)
-		w.await(time.Minute, "the others read by epoch 2", func() bool {
+		poll.Eventually(w.t, time.Minute, "the others read by epoch 2", func() bool {
 			return !slices.ContainsFunc(nodes, func(c *Cluster) bool { return c.Epochs().Reading().Epoch() != 2 })
 		})
 		lacks[1].Store(true)
@@ -241,14 +242,14 @@ func TestACopyReadsByTheEpochToWhichOthersWrite(t *testing.T) {
 		}
 		filled[0].Store(true)
 		apply(t, a, epochs.Request{Action: epochs.ActionUpdate, Node: "e", Weight: 5})
-		w.await(time.Minute, "b holds its part", said(epochs.Sync, b))
+		poll.Eventually(w.t, time.Minute, "b holds its part", said(epochs.Sync, b))
 		copied := cfgs[1].State.(*memState).copy()
 		filled[0].Store(false)
 		filled[1].Store(true)
-		w.await(time.Minute, "the others read by epoch 2", said(epochs.SyncAck, a, c, d, e))
+		poll.Eventually(w.t, time.Minute, "the others read by epoch 2", said(epochs.SyncAck, a, c, d, e))
 		w.apart([]*Cluster{a, c}, []*Cluster{b, d, e})
 		filled[0].Store(true)
-		w.await(time.Minute, "d writes to epoch 2 alone", func() bool { return !d.Epochs().Changing() })
+		poll.Eventually(w.t, time.Minute, "d writes to epoch 2 alone", func() bool { return !d.Epochs().Changing() })
 		w.kill(b)
 		filled[0].Store(false)
 		w.together()
@@ -405,7 +406,7 @@ func TestAProcessThatGoesBackWithItsDiskIsTakenForACopy(t *testing.T) {
 			w.setJournal(c, Journal{Found: h.Frame, Synced: func() uint64 { return lastFrame(snapshot) }})
 			c.hello.Store(&hello)
 			for n, p := range told {
-				c.peers[n.cfg.Self].told, c.peers[n.cfg.Self].toldStart = p.told, p.toldStart
+				c.peers[n.cfg.Self].sentFrame, c.peers[n.cfg.Self].sentStart = p.sentFrame, p.sentStart
 			}
 		})
 		w.awaitText(10*time.Minute, c, RolledBack)

@@ -77,7 +77,7 @@ func (c *Cluster) asker(ctx context.Context) {
 			asked[id] = true
 			c.spawn(func() {
 				if err := c.fetch(ctx, id); err != nil && ctx.Err() == nil {
-					c.log.Debug("a peer's layout could not be had", "op", "epoch", "peer", id, "err", err)
+					c.log.Debug("cannot fetch a peer's layout", "op", "epoch", "peer", id, "err", err)
 				}
 				select {
 				case done <- id:
@@ -232,7 +232,7 @@ func votable(req paxos.Request, newest ring.Layout) error {
 	case l.Epoch != req.Epoch:
 		return fmt.Errorf("a layout of epoch %d for epoch %d", l.Epoch, req.Epoch)
 	case l.Kinship(newest) != ring.Same:
-		return fmt.Errorf("%w: a layout of %s, this node goes by %s", ErrApart, lineageText(l.Lineages), lineageText(newest.Lineages))
+		return fmt.Errorf("%w: the layout has lineage %s, and this node has lineage %s", ErrApart, lineageText(l.Lineages), lineageText(newest.Lineages))
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func (t *startTable) accept(id ring.NodeID, h *hello) error {
 	held, known := t.seen[id]
 	forgotten := len(h.Starts) == maxStarts && h.Journal // the list has overflowed, so only the frames decide
 	if known && !forgotten && !slices.Contains(h.Starts, held) {
-		return fmt.Errorf("%w: node %s has started later than this directory knows; bring it back with an empty directory as a new node", ErrRolledBack, id)
+		return fmt.Errorf("%w: node %s has started later than this directory knows; %s", ErrRolledBack, id, copyAdvice)
 	}
 	if known && held == latest {
 		return nil
@@ -107,7 +107,8 @@ func (t *startTable) compareFrames(id ring.NodeID, h *hello) error {
 	if !h.Journal || found >= known {
 		return nil
 	}
-	return fmt.Errorf("%w: node %s had frames up to %d of its journal when it was started, and had told of %d; bring it back with an empty directory as a new node", ErrRolledBack, id, found, known)
+	return fmt.Errorf("%w: node %s had frames up to %d of its journal when it was started, but had reported frame %d; %s",
+		ErrRolledBack, id, found, known, copyAdvice)
 }
 
 // noteFrame records a frame that a peer reports, and returns the last frame that the peer has ever reported.

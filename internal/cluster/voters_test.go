@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -103,7 +104,7 @@ func TestAMajorityThatVotesIsNotForced(t *testing.T) {
 // awaitVoters waits until all nodes have met all the others.
 func (w *world) awaitVoters(nodes ...*Cluster) {
 	w.t.Helper()
-	w.await(time.Minute, "all have met all", func() bool {
+	poll.Eventually(w.t, time.Minute, "all have met all", func() bool {
 		for _, c := range nodes {
 			c.mu.Lock()
 			met := len(c.unmetLocked()) == 0
@@ -173,7 +174,7 @@ func TestWhoIsAskedTellsWhyTheOthersDoNotVote(t *testing.T) {
 				t.Errorf("%s: %v", c.cfg.Name, err)
 			}
 		}
-		w.await(time.Minute, "b says so by itself", func() bool { return strings.Contains(left[1].Voteless(), "c did not") })
+		poll.Eventually(w.t, time.Minute, "b says so by itself", func() bool { return strings.Contains(left[1].Voteless(), "c did not") })
 		apply(t, left[0], forced("c"))
 		w.awaitEpoch(time.Minute, 2, left...)
 		if a, b := left[0].Voteless(), left[1].Voteless(); a+b != "" {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/proof/gossipnet"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -86,6 +87,9 @@ func inWorld(t *testing.T, f func(t *testing.T, w *world)) {
 		w := &world{t: t, net: gossipnet.New(1), dead: map[*Cluster]bool{}, cut: map[[2]*Cluster]bool{}, loseCall: map[*Cluster]string{}}
 		w.net.SetFaults(gossipnet.Faults{MinLatency: time.Millisecond, MaxLatency: 5 * time.Millisecond})
 		defer func() {
+			if t.Failed() {
+				t.Log("the nodes at the end:" + w.dump())
+			}
 			for _, c := range w.running {
 				c.Kill()
 			}
@@ -165,16 +169,6 @@ func (w *world) abc() (cfgs []Config, nodes []*Cluster) {
 	return cfgs, nodes
 }
 
-// await polls a condition in virtual time.
-func (w *world) await(d time.Duration, what string, cond func() bool) {
-	w.t.Helper()
-	for end := time.Now().Add(d); !cond(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(end) {
-			w.t.Fatalf("not within %v: %s%s", d, what, w.dump())
-		}
-	}
-}
-
 func (w *world) dump() string {
 	var b strings.Builder
 	for _, c := range w.running {
@@ -188,7 +182,7 @@ func (w *world) dump() string {
 
 func (w *world) awaitReady(d time.Duration, nodes ...*Cluster) {
 	w.t.Helper()
-	w.await(d, "all ready", func() bool {
+	poll.Eventually(w.t, d, "all ready", func() bool {
 		return !slices.ContainsFunc(nodes, func(c *Cluster) bool { return c.Ready() != nil })
 	})
 }
@@ -196,7 +190,7 @@ func (w *world) awaitReady(d time.Duration, nodes ...*Cluster) {
 // awaitWhole waits until every node sees every other one alive.
 func (w *world) awaitWhole(d time.Duration, nodes ...*Cluster) {
 	w.t.Helper()
-	w.await(d, "all see all alive", func() bool {
+	poll.Eventually(w.t, d, "all see all alive", func() bool {
 		for _, a := range nodes {
 			for _, b := range nodes {
 				if !a.Alive(b.cfg.Self) {
@@ -211,7 +205,7 @@ func (w *world) awaitWhole(d time.Duration, nodes ...*Cluster) {
 // awaitText waits until Ready says why not, in words that hold all of the given ones.
 func (w *world) awaitText(d time.Duration, c *Cluster, words ...string) {
 	w.t.Helper()
-	w.await(d, fmt.Sprintf("%s not ready with %q", c.cfg.Name, words), func() bool {
+	poll.Eventually(w.t, d, fmt.Sprintf("%s not ready with %q", c.cfg.Name, words), func() bool {
 		err := c.Ready()
 		return err != nil && !slices.ContainsFunc(words, func(s string) bool { return !strings.Contains(err.Error(), s) })
 	})

@@ -69,7 +69,7 @@ func (c Config) checkAccess() error {
 	case c.SecretAccept == AcceptNone:
 		return errors.New("required does not go with --secret-accept none (DUNLIN_SECRET_ACCEPT): whoever has no secret could join as a node, and read everything")
 	case !c.hasSecret():
-		return errors.New("required needs --secret (DUNLIN_SECRET) or --secret-file (DUNLIN_SECRET_FILE): the operator proves by it who may make users")
+		return errors.New("required needs --secret (DUNLIN_SECRET) or --secret-file (DUNLIN_SECRET_FILE): the operator needs the secret to create users")
 	}
 	return nil
 }

@@ -32,10 +32,13 @@ func TestValidateNamesFlagVariableAndRemedy(t *testing.T) {
 		{func(c *Config) { c.Seeds = []Seed{{"a", "x:1"}, {"a", "y:1"}} }, []string{"--seeds (DUNLIN_SEEDS)", "twice"}},
 		{func(c *Config) { c.Partitions = 1000 }, []string{"--partitions (DUNLIN_PARTITIONS)", "power of two"}},
 		{func(c *Config) { c.Weight = 0 }, []string{"--weight (DUNLIN_WEIGHT)"}},
+		{func(c *Config) { c.Compression = "on" }, []string{"--compression (DUNLIN_COMPRESSION)", "regions or off"}},
 		{func(c *Config) { c.Durability = "yes" }, []string{"--durability (DUNLIN_DURABILITY)", "fsync or os"}},
 		{func(c *Config) { c.MaxValue = 9 * MiB }, []string{"--max-value (DUNLIN_MAX_VALUE)", "8MiB"}},
 		{func(c *Config) { c.MaxInFlight = 0 }, []string{"--max-in-flight (DUNLIN_MAX_IN_FLIGHT)"}},
 		{func(c *Config) { c.DefaultTimeout = time.Hour }, []string{"--default-timeout (DUNLIN_DEFAULT_TIMEOUT)", "1m0s"}},
+		{func(c *Config) { c.TransferRate = 100 }, []string{"--transfer-rate (DUNLIN_TRANSFER_RATE): 100B/s is too slow", "1MiB/s"}},
+		{func(c *Config) { c.ScrubRate = 0 }, []string{"--scrub-rate (DUNLIN_SCRUB_RATE)", "64KiB/s"}},
 		{func(c *Config) { c.LeaveTimeout = 0 }, []string{"--leave-timeout (DUNLIN_LEAVE_TIMEOUT)", "1s..24h0m0s"}},
 		{func(c *Config) { c.LogFormat = "xml" }, []string{"--log-format (DUNLIN_LOG_FORMAT)", "text or json"}},
 		{func(c *Config) { c.Cache.Bytes = 2 * TiB }, []string{"--cache (DUNLIN_CACHE)", "1TiB"}},
@@ -73,13 +76,13 @@ func TestListenersOnDistinctHostsMayShareAPort(t *testing.T) {
 }
 
 func TestQuorum(t *testing.T) {
-	for text, want := range map[string]int{"one": 1, "Quorum": 3, "ALL": 5, "4": 4, " 2 ": 2} {
+	for text, want := range map[string]Quorum{"one": "one", "Quorum": "quorum", "ALL": "all", "4": "4", " 2 ": "2"} {
 		var q Quorum
 		if err := q.UnmarshalText([]byte(text)); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := q.Of(5); err != nil || got != want {
-			t.Errorf("%q of 5 = %d, %v; want %d", text, got, err, want)
+		if q != want {
+			t.Errorf("%q was read as %q; want %q", text, q, want)
 		}
 	}
 	for _, text := range []string{"", "two", "-1", "0", "99999999999999999999"} {
@@ -88,7 +91,7 @@ func TestQuorum(t *testing.T) {
 			t.Errorf("%q was accepted as %q", text, q)
 		}
 	}
-	if _, err := Quorum("4").Of(3); err == nil {
+	if err := (Config{N: 3}).checkQuorum("w", "4"); err == nil {
 		t.Error("4 of 3 was accepted")
 	}
 }
@@ -235,6 +238,18 @@ func TestVariablesAreComplete(t *testing.T) {
 		want := "DUNLIN_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 		if f.Tag.Get("env") != want {
 			t.Errorf("flag %s has variable %q, want %q", name, f.Tag.Get("env"), want)
+		}
+	}
+}
+
+func TestRate(t *testing.T) {
+	for text, want := range map[string]Rate{
+		"100MB/s": 1e8, "100mb/s": 1e8, " 16 MiB/S ": 16 << 20, "1GiB": 1 << 30,
+		"fast": 0, "/s": 0, "1Gbit/s": 0, "100Mb/s": 0, "1 Gb/s": 0, "64Kib/s": 0,
+	} {
+		var got Rate
+		if err := got.UnmarshalText([]byte(text)); got != want || (err != nil) != (want == 0) {
+			t.Errorf("%q: %v, %v", text, got, err)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func ReadSecret(file string) (string, error) {
 		return "", err
 	}
 	if len(b) > maxSecret {
-		return "", fmt.Errorf("%s has more than %d bytes; a secret is shorter", file, maxSecret)
+		return "", fmt.Errorf("%s has more than %d bytes, too many for a secret; check the path", file, maxSecret)
 	}
 	secret := strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r")
 	if secret == "" {

@@ -11,52 +11,21 @@ import (
 	"strings"
 
 	"golang.org/x/net/idna"
+
+	"github.com/dunlindb/dunlin/internal/quorum"
 )
 
-// Quorum is a number of replicas: a decimal number, or one of the words below,
-// whose number depends on N.
+// Quorum is a value of r or w, as package quorum reads it.
 type Quorum string
-
-// The words a Quorum may be.
-const (
-	QuorumOne      Quorum = "one"
-	QuorumMajority Quorum = "quorum"
-	QuorumAll      Quorum = "all"
-	QuorumLocal    Quorum = "local"
-	QuorumEach     Quorum = "each" // only of writes
-)
 
 // UnmarshalText accepts one, local, each, quorum, all in any case, or a number from 1.
 func (q *Quorum) UnmarshalText(text []byte) error {
-	s := strings.ToLower(strings.TrimSpace(string(text)))
-	if _, err := Quorum(s).Of(maxN); err != nil {
-		return fmt.Errorf("%q is no number of replicas; use a number from 1, one, local, each, quorum or all", text)
+	s, err := quorum.Canonical("w", strings.TrimSpace(string(text)), maxN) // Validate refuses each for r
+	if err != nil {
+		return fmt.Errorf("%q is no number of replicas; use 1 or more, or a word: one, local, quorum, all, or for writes each", text)
 	}
 	*q = Quorum(s)
 	return nil
-}
-
-// Of returns the number of replicas that q means where a key has n in a single region, or an
-// error when q is malformed or not in 1..n.
-func (q Quorum) Of(n int) (int, error) {
-	switch q {
-	case QuorumOne:
-		return 1, nil
-	case QuorumMajority, QuorumLocal, QuorumEach:
-		return n/2 + 1, nil
-	case QuorumAll:
-		return n, nil
-	}
-	k, err := strconv.Atoi(string(q))
-	switch {
-	case err != nil:
-		return 0, fmt.Errorf("%q is no number of replicas; use 1..%d, one, quorum or all", string(q), n)
-	case k < 1:
-		return 0, fmt.Errorf("%q is less than 1; use 1..%d, one, quorum or all", string(q), n)
-	case k > n:
-		return 0, fmt.Errorf("%q is more than N=%d; use 1..%d, one, quorum or all", string(q), n, n)
-	}
-	return k, nil
 }
 
 // Size is a number of bytes.
@@ -115,6 +84,28 @@ func (s Size) String() string {
 	}
 	return strconv.FormatInt(int64(s), 10) + "B"
 }
+
+// Rate is a number of bytes a second.
+type Rate int
+
+// bitUnit matches the units in which people give the speed of a network, such as Mb.
+var bitUnit = regexp.MustCompile(`[KMGT]i?b`)
+
+// UnmarshalText accepts a Size, with or without /s after it. It refuses bits, which a Size would read as eight times the rate.
+func (r *Rate) UnmarshalText(text []byte) error {
+	if bitUnit.Match(text) {
+		return fmt.Errorf("%q counts bits; use bytes a second, e.g. 16MiB/s or 100MB/s", text)
+	}
+	var s Size
+	if err := s.UnmarshalText([]byte(strings.TrimSuffix(strings.ToLower(strings.TrimSpace(string(text))), "/s"))); err != nil {
+		return fmt.Errorf("%q is no rate; use bytes a second, e.g. 16MiB/s or 100MB/s", text)
+	}
+	*r = Rate(min(s, math.MaxInt))
+	return nil
+}
+
+// String is the form that UnmarshalText accepts.
+func (r Rate) String() string { return Size(r).String() + "/s" }
 
 // Free is the disk guard: how much of a file system must stay free. At most
 // one field is set.

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/quorum"
 )
 
 // Error is a setting that cannot be used. Its text is one line that names the
@@ -85,11 +87,14 @@ func (c Config) Validate() error {
 		{"r", c.checkQuorum("r", c.R)},
 		{"w", c.checkQuorum("w", c.W)},
 		{"partitions", checkPartitions(c.Partitions)},
+		{"compression", checkWord(c.Compression, CompressionRegions, CompressionOff)},
 		{"durability", checkWord(c.Durability, DurabilityFsync, DurabilityOS)},
 		{"max-value", checkMaxValue(c.MaxValue)},
 		{"cache", checkCache(c.Cache.Bytes)},
 		{"max-in-flight", checkRange(c.MaxInFlight, 1, maxInFlight)},
 		{"default-timeout", checkTimeout(c.DefaultTimeout)},
+		{"transfer-rate", checkRate(c.TransferRate, minTransferRate)},
+		{"scrub-rate", checkRate(c.ScrubRate, minScrubRate)},
 		{"secret-file", c.checkSecretFile()},
 		{"secret-accept", c.checkSecretAccept()},
 		{"secret-accept-file", c.checkSecretAcceptFile()},
@@ -117,6 +122,13 @@ func checkName(s string) error {
 	})
 	if bad >= 0 || len(s) > maxNameLength {
 		return fmt.Errorf("%q is no name; use 1 to 64 of A-Z a-z 0-9 . _ -", s)
+	}
+	return nil
+}
+
+func checkRate(r, least Rate) error {
+	if r < least {
+		return fmt.Errorf("%v is too slow; use at least %v", r, least)
 	}
 	return nil
 }
@@ -202,7 +214,7 @@ func checkSeeds(seeds []Seed) error {
 			continue
 		}
 		if addr, twice := named[s.Name]; twice {
-			return fmt.Errorf("%q is listed twice (%s and %s); names are unique", s.Name, addr, s.Addr)
+			return fmt.Errorf("%q is listed twice (%s and %s); give each node its own name", s.Name, addr, s.Addr)
 		}
 		named[s.Name] = s.Addr
 	}
@@ -217,15 +229,19 @@ func checkRange(v, lo, hi int) error {
 }
 
 func (c Config) checkQuorum(name string, q Quorum) error {
-	if name == "r" && q == QuorumEach {
-		return errors.New("each is only for writes; use local")
-	}
 	n := c.N
 	if c.Region != "" { // a number counts the replicas of all regions
 		n = maxN
 	}
-	_, err := q.Of(n)
-	return err
+	switch _, err := quorum.Parse(name, string(q), n); {
+	case errors.Is(err, quorum.ErrReadEach):
+		return fmt.Errorf("%w; use local", err)
+	case errors.Is(err, quorum.ErrTooMany):
+		return fmt.Errorf("%q is more than N=%d; use 1..%d, one, quorum or all", q, n, n)
+	case err != nil:
+		return fmt.Errorf("%q is %w; use 1..%d, one, quorum or all", q, err, n)
+	}
+	return nil
 }
 
 func checkPartitions(q int) error {

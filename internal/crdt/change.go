@@ -43,8 +43,6 @@ func compareEdits(a, b *edit) int { return cmp.Compare(a.path, b.path) }
 // can be named whole.
 const maxChangeBytes = 4 * MaxBytes
 
-var errChangeTooLarge = fmt.Errorf("%w: a set or a document holds at most %d KiB", ErrTooLarge, MaxBytes>>10)
-
 // Type returns the type that the change is for.
 func (c Change) Type() Type { return c.typ }
 
@@ -88,13 +86,14 @@ func ParseCount(text string) (int64, error) {
 // ChangeSet returns the change of a set that first removes and then adds elements. Errors wrap ErrMalformed or ErrTooLarge.
 func ChangeSet(add, remove []string) (Change, error) {
 	edits, size := make([]edit, 0, len(add)+len(remove)), 0
-	for i, element := range slices.Concat(add, remove) {
+	all := slices.Concat(add, remove)
+	for i, element := range all {
 		if !utf8.ValidString(element) {
 			return Change{}, malformed("the element %.64q is not UTF-8", element)
 		}
 		e := edit{path: childPath("", element), drop: i >= len(add)}
 		if size += entrySize(e.path, ""); size > maxChangeBytes {
-			return Change{}, errChangeTooLarge
+			return Change{}, changeTooLarge(Set, fmt.Sprintf("%d elements with %d bytes", len(all), len(strings.Join(all, ""))))
 		}
 		edits = append(edits, e)
 	}
@@ -188,8 +187,8 @@ func parseDocument(body []byte, op op) (Change, error) {
 		return Change{}, malformed(`a document or a patch is a JSON object, such as {"name":1}, not %s`, kindOf(v))
 	}
 	f := flattener{keepNulls: op == opPut}
-	if err := f.flatten("", fields); err != nil {
-		return Change{}, err
+	if !f.flatten("", fields) {
+		return Change{}, changeTooLarge(Document, fmt.Sprintf("%d bytes of JSON", len(body)))
 	}
 	return Change{typ: Document, op: op, edits: f.edits}, nil
 }
@@ -201,7 +200,8 @@ type flattener struct {
 	size      int // each path repeats its parent's, so the size of the text does not bound this
 }
 
-func (f *flattener) flatten(parent string, fields map[string]any) error {
+// flatten reports whether the edits stay within maxChangeBytes.
+func (f *flattener) flatten(parent string, fields map[string]any) bool {
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		e := edit{path: childPath(parent, name)}
 		inner, isObject := fields[name].(map[string]any)
@@ -214,14 +214,12 @@ func (f *flattener) flatten(parent string, fields map[string]any) error {
 			e.value = string(appendJSON(nil, fields[name]))
 		}
 		if f.size += entrySize(e.path, e.value); f.size > maxChangeBytes {
-			return errChangeTooLarge
+			return false
 		}
 		f.edits = append(f.edits, e)
-		if isObject {
-			if err := f.flatten(e.path, inner); err != nil {
-				return err
-			}
+		if isObject && !f.flatten(e.path, inner) {
+			return false
 		}
 	}
-	return nil
+	return true
 }

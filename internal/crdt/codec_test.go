@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -21,7 +22,10 @@ func TestFormatsAreThoseOfTheGoldenFiles(t *testing.T) {
 		receipts: []receipt{{request: requestID{1 << 60, 1 << 30}, stamp: 12, dot: vclock.Dot{Actor: a, Counter: 4}, amount: -13, void: true}},
 		hasBase:  true, base: 100, folded: []vclock.Actor{b},
 	}
+	settled := s
+	settled.rows = []row{{actor: a, from: 2, to: 5, sum: -9, cutTo: 3, cutSum: -9, voidTo: 4}, {actor: a, from: 7, to: 7, sum: 1}}
 	for file, got := range map[string][]byte{
+		"testdata/state.v2.hex":  settled.encode(),
 		"testdata/state.v1.hex":  s.encode(),
 		"testdata/change.v1.hex": patch(`{"a":{"b":1.50},"c":null}`).Change.Encode(),
 	} {
@@ -29,8 +33,10 @@ func TestFormatsAreThoseOfTheGoldenFiles(t *testing.T) {
 			t.Errorf("%s: got %x", file, got)
 		}
 	}
-	if back := must(decodeState(Document, s.encode())); !bytes.Equal(back.encode(), s.encode()) {
-		t.Errorf("decoded as %+v", back)
+	for _, want := range []state{s, settled} {
+		if back := must(decodeState(Document, want.encode())); !reflect.DeepEqual(back, want) {
+			t.Errorf("decoded as %+v", back)
+		}
 	}
 }
 
@@ -39,7 +45,12 @@ func TestDamagedStatesAreRefused(t *testing.T) {
 	whole := states[len(states)-1]
 	bad := [][]byte{
 		append(bytes.Clone(whole), 0),
-		append([]byte{whole[0], stateVersion + 1}, whole[2:]...),
+		append([]byte{whole[0], 0}, whole[2:]...),
+		append([]byte{whole[0], settledVersion}, whole[2:]...),
+		append([]byte{whole[0], settledVersion + 1}, whole[2:]...),
+		append([]byte{whole[0], settledVersion}, new(state).encode()[2:]...),
+		(&state{rows: []row{{actor: vclock.Actor{Node: [16]byte{1}}, from: 1, to: 3, voidTo: 4}}}).encode(),
+		(&state{rows: []row{{actor: vclock.Actor{Node: [16]byte{1}}, from: 1, to: 3, cutTo: 2, voidTo: 2}}}).encode(),
 		{0x98, stateVersion, 0xdd, 0x00, 0x30, 0x00, 0x00}, // claims a million actors
 		(&state{entries: []entry{{path: "b\x00", value: "1"}, {path: "a\x00", value: "1"}}}).encode(),
 		(&state{entries: []entry{{path: "a\x00", value: "{"}}}).encode(),
@@ -62,6 +73,10 @@ func FuzzDecodeState(f *testing.F) {
 		states := reachable(1, kind)
 		f.Add(states[3], states[5])
 	}
+	f.Add(must(hex.DecodeString(strings.TrimSpace(string(must(os.ReadFile("testdata/state.v2.hex")))))), reachable(3, Document)[5])
+	for _, b := range reachable(3, Counter) {
+		f.Add(b, b)
+	}
 	f.Fuzz(func(t *testing.T, a, b []byte) {
 		for _, kind := range types {
 			var states []state
@@ -71,6 +86,9 @@ func FuzzDecodeState(f *testing.F) {
 				}
 			}
 			s := join(states)
+			s.standing([]part{{&vclock.Sibling{Deleted: true}, state{}}, {new(vclock.Sibling), s}}) // must end
+			s.dropStranded()
+			s.settle(now, 1)
 			if text := s.appendJSON(nil, kind); !json.Valid(text) {
 				t.Fatalf("%s shows as %s", kind, text)
 			}

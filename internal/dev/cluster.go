@@ -32,6 +32,8 @@ type Options struct {
 	LogLevel string        // of the nodes
 	Wait     time.Duration // how long a node may take to become ready
 
+	MaxValue       config.Size     // of the nodes; 0: their default
+	Secret         string          // of the nodes; empty: none
 	TrustedOrigins []config.Origin // of the nodes
 
 	Commands io.Reader          // each line names a node to start again
@@ -57,7 +59,7 @@ type flock struct {
 	ended    chan ending // one message for each process that ended
 	ready    chan string // events about restarted nodes
 	lab      *lab.Lab    // nil: there is no laboratory
-	starts   chan start  // the laboratory's requests
+	errands  chan errand // the laboratory's requests
 }
 
 func (f *flock) eventf(format string, args ...any) { f.opt.Event(fmt.Sprintf(format, args...)) }
@@ -91,6 +93,9 @@ func Run(ctx context.Context, c Options) error {
 		return err
 	}
 	if err := lock.found(c.Fresh); err != nil {
+		return err
+	}
+	if err := f.undoWipes(); err != nil {
 		return err
 	}
 	f.founders = f.nodes[:lock.mark.Founders]
@@ -215,21 +220,30 @@ func (f *flock) watch(ctx context.Context) {
 					f.opt.Event(err.Error())
 				}
 			}
-		case s := <-f.starts:
-			s.result <- f.restart(ctx, s.name)
+		case e := <-f.errands:
+			e.result <- e.do()
 		}
 	}
 }
 
-// restart starts the named node, unless it is running.
-func (f *flock) restart(ctx context.Context, name string) error {
+// stoppedNode returns the named node, unless it is running.
+func (f *flock) stoppedNode(name string) (*node, error) {
 	i := slices.IndexFunc(f.nodes, func(n *node) bool { return n.Name == name })
 	if i < 0 {
-		return fmt.Errorf("no node is named %q; there are n1 to n%d", name, len(f.nodes))
+		return nil, fmt.Errorf("no node is named %q; there are n1 to n%d", name, len(f.nodes))
 	}
 	n := f.nodes[i]
 	if n.Running() {
-		return fmt.Errorf("%s is running, pid %d", name, n.PID())
+		return nil, fmt.Errorf("%s is running, pid %d", name, n.PID())
+	}
+	return n, nil
+}
+
+// restart starts the named node, unless it is running.
+func (f *flock) restart(ctx context.Context, name string) error {
+	n, err := f.stoppedNode(name)
+	if err != nil {
+		return err
 	}
 	if err := n.start(f); err != nil {
 		return err
@@ -295,7 +309,7 @@ func (f *flock) stop() {
 		select {
 		case <-n.Done():
 		case <-deadline:
-			f.eventf("%s does not stop and is killed", n.Name)
+			f.eventf("%s did not stop in time, so it is killed", n.Name)
 			deadline = time.After(0)      // the others have had their time, too
 			_ = n.Signal(syscall.SIGKILL) // fails only if the node has ended
 			<-n.Done()

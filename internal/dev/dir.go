@@ -97,7 +97,7 @@ func (d *directory) claim(nodes int, regions []string, fresh bool) (err error) {
 		err = json.Unmarshal(text, &mark)
 	}
 	if err != nil || mark.Format != 1 {
-		return fmt.Errorf("--dir: %s cannot be read as the mark of a dev cluster; give another directory", filepath.Join(d.path, markerFile))
+		return fmt.Errorf("--dir: %s is not a readable marker file of dunlin dev; give another directory", filepath.Join(d.path, markerFile))
 	}
 	if fresh {
 		return d.writePid()
@@ -107,7 +107,7 @@ func (d *directory) claim(nodes int, regions []string, fresh bool) (err error) {
 	}
 	nodes = cmp.Or(nodes, mark.Nodes)
 	if nodes < mark.Nodes {
-		return fmt.Errorf("--nodes: the cluster in %s has %d nodes, and none of them leaves by this; use --nodes %d or more, or --fresh to start over (deletes its data)", d.path, mark.Nodes, mark.Nodes)
+		return fmt.Errorf("--nodes: the cluster in %s has %d nodes, and a lower number removes none of them; use --nodes %d or more, or --fresh to start over (deletes its data)", d.path, mark.Nodes, mark.Nodes)
 	}
 	d.mark = marker{Format: 1, Nodes: nodes, Founders: cmp.Or(mark.Founders, mark.Nodes), Regions: mark.Regions}
 	return d.writePid()
@@ -145,7 +145,7 @@ func (d *directory) found(fresh bool) error {
 func (d *directory) wipe() error {
 	for i := 1; i <= maxNodes; i++ {
 		name := filepath.Join(d.path, "n"+strconv.Itoa(i))
-		if err := errors.Join(os.RemoveAll(name), os.RemoveAll(name+".log")); err != nil {
+		if err := errors.Join(os.RemoveAll(name), os.RemoveAll(name+".log"), os.RemoveAll(name+wipedSuffix)); err != nil {
 			return fmt.Errorf("--fresh: %w", err)
 		}
 	}

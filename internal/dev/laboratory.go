@@ -19,9 +19,9 @@ const labNodes = 3
 // LabAddress returns where the laboratory listens.
 func LabAddress(portBase int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(portBase)) }
 
-// start asks the goroutine of Run to start a node.
-type start struct {
-	name   string
+// errand is work of the laboratory that the goroutine of Run must do.
+type errand struct {
+	do     func() error
 	result chan error
 }
 
@@ -40,17 +40,30 @@ func (f *flock) openLab(ctx context.Context) (closeLab func(), err error) {
 		nodes = append(nodes, n.Node)
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	f.starts = make(chan start)
-	f.lab = lab.New(nodes, func(name string) error {
-		s := start{name, make(chan error, 1)}
+	f.errands = make(chan errand)
+	send := func(do func() error) error {
+		e := errand{do, make(chan error, 1)}
 		select {
-		case f.starts <- s:
-			return <-s.result
+		case f.errands <- e:
+			return <-e.result
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+	}
+	f.lab = lab.New(nodes, lab.Owner{
+		Start: func(name string) error { return send(func() error { return f.restart(ctx, name) }) },
+		Wipe:  func(name string) error { return send(func() error { return f.wipe(name) }) },
 	})
-	server := &http.Server{Handler: f.lab.Handler(), ReadHeaderTimeout: 10 * time.Second}
+	handler := f.lab.Handler()
+	// A fault during the start would end dev. Errands run only after the start, so an empty one holds the request back.
+	afterStart := func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost && send(func() error { return nil }) != nil {
+			http.Error(w, "dunlin dev is stopping", http.StatusServiceUnavailable)
+			return
+		}
+		handler.ServeHTTP(w, r)
+	}
+	server := &http.Server{Handler: http.HandlerFunc(afterStart), ReadHeaderTimeout: 10 * time.Second}
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = server.Serve(listener) }) // it ends with Close
 	return func() {

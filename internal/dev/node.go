@@ -68,10 +68,23 @@ func (n *node) start(f *flock) error {
 		seeds = append(seeds, s.Name+"@"+s.Gossip)
 	}
 	n.Program, n.Args = exe, n.Serve("127.0.0.1", seeds, "--loopback-hosts", "--log-level", f.opt.LogLevel)
+	wiped, err := n.finishWipe()
+	if err != nil {
+		return fmt.Errorf("starting %s: %w", n.Name, err)
+	}
+	if wiped {
+		n.Args = append(n.Args, "--replace") // a node that is a member already ignores it
+	}
 	for _, origin := range f.opt.TrustedOrigins {
 		n.Args = append(n.Args, "--trusted-origins", string(origin))
 	}
-	n.Env = fleet.WithoutSettings(os.Environ()) // only the flags count
+	if f.opt.MaxValue != 0 {
+		n.Args = append(n.Args, "--max-value", f.opt.MaxValue.String())
+	}
+	n.Env = fleet.WithoutSettings(os.Environ()) // the user's variables are meant for another cluster
+	if f.opt.Secret != "" {
+		n.Env = append(n.Env, "DUNLIN_SECRET="+f.opt.Secret)
+	}
 	if f.lab == nil {
 		err = n.Start()
 	} else {

@@ -26,7 +26,7 @@ func parseRegions(list string) (names []string, err error) {
 		case !regionName.MatchString(name):
 			return nil, fmt.Errorf("--regions: %.40q is no name of a region; use 1 to %d of A-Z a-z 0-9 . _ -, and commas between names", name, ring.MaxRegionName)
 		case slices.ContainsFunc(names, func(other string) bool { return strings.EqualFold(name, other) }):
-			return nil, fmt.Errorf("--regions: %s is named twice", name)
+			return nil, fmt.Errorf("--regions: %s is named twice; name each region once", name)
 		default:
 			names = append(names, name)
 		}
@@ -41,7 +41,7 @@ func parseRegions(list string) (names []string, err error) {
 func newMarker(nodes int, regions []string) (marker, error) {
 	nodes = cmp.Or(nodes, defaultNodes*max(len(regions), 1))
 	if nodes < len(regions) {
-		return marker{}, fmt.Errorf("--nodes: %d nodes cannot be in %d regions; the number counts all regions", nodes, len(regions))
+		return marker{}, fmt.Errorf("--nodes: %d nodes cannot be in %d regions; the number counts all regions, so give at least one node for each", nodes, len(regions))
 	}
 	return marker{Format: 1, Nodes: nodes, Founders: nodes, Regions: regions}, nil
 }

@@ -41,6 +41,8 @@ func init() {
 // failure it lets none begin, since badger would go on from a wrong picture of the manifest.
 type changeCheck struct {
 	syncFile func(*os.File) error
+	verify   func(tables []uint64) error // asked before a merge replaces them
+	listed   func()                      // told of each change that stays
 
 	mu        sync.Mutex
 	ended     *sync.Cond
@@ -54,7 +56,7 @@ type changeCheck struct {
 
 // checkChanges begins to check the changes in a directory; with an empty path, in memory.
 func checkChanges(dir string) (c *changeCheck, err error) {
-	c = new(changeCheck)
+	c = &changeCheck{verify: func([]uint64) error { return nil }, listed: func() {}}
 	c.ended = sync.NewCond(&c.mu)
 	if dir == "" {
 		return c, nil
@@ -148,11 +150,15 @@ func (c *changeCheck) changed(f *os.File, syncFile func(*os.File) error) error {
 		err = errWrongListing
 	case len(e.gone) > 0 && len(e.made) < c.tables:
 		err = errTableMissing
-	default:
+	case len(e.gone) > 0:
+		err = c.verify(e.gone)
+	}
+	if err == nil {
 		err = syncFile(f)
 	}
 	if err == nil {
 		c.manifest.accept(f, e)
+		c.listed()
 		return nil
 	}
 	c.failed = true

@@ -59,6 +59,9 @@ func (l logger) Debugf(format string, args ...any) {
 		l.x.changes.end(args[0].(int))
 	case strings.HasPrefix(format, tableMerged):
 		l.x.keepDeletions()
+		if a := l.x.advisorIfOpen(); a != nil {
+			a.merging()
+		}
 		l.x.changes.merged(args[0].(int), args[1].(uint64))
 		if l.x.pace != nil {
 			l.x.pace.pause(args[3].(time.Duration))

@@ -13,6 +13,8 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/pb"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // failsSync is asked before a change is checked, and tells whether the sync of the manifest is to fail. nil: none does.
@@ -82,7 +84,7 @@ func hasDeletions(manifest string) bool {
 func fillLevel0(t *testing.T, x *Index, done func() bool) int {
 	t.Helper()
 	n := fill(t, x, func() bool { return done() || x.tables().Level0Tables >= chosen().Level0 })
-	await(t, "the failure", done)
+	poll.Eventually(t, 20*time.Second, "the failure", done)
 	return n
 }
 

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/dgraph-io/badger/v4/table"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // onLine is a logger that calls a function with each line, on the goroutine that logs.
@@ -64,9 +66,12 @@ func TestAMergeThatCannotWriteATable(t *testing.T) {
 			for ; x.tables().Level0Tables < 8; n++ { // until a merge is due
 				set(t, x, n)
 			}
-			await(t, "tables", func() bool { oldest, newest, err := Memtables(dir); return err == nil && oldest == newest })
+			poll.Eventually(t, 20*time.Second, "tables", func() bool {
+				oldest, newest, err := Memtables(dir)
+				return err == nil && oldest == newest
+			})
 			close(written)
-			await(t, "the failure", heard.Load)
+			poll.Eventually(t, 20*time.Second, "the failure", heard.Load)
 			if running := transactions(t, x); running != n {
 				t.Errorf("the index has %d of %d transactions", running, n)
 			}

@@ -50,7 +50,7 @@ func bringDownStrays(dir string, s Settings, o Options) error {
 			}
 		}
 		if err := bringDown(dir, s, o); err != nil {
-			return fmt.Errorf("%w: %w", ErrMerge, err)
+			return err
 		}
 	}
 }
@@ -73,14 +73,22 @@ func level0(dir string, key []byte) (tables int, stray bool, size uint64, err er
 		if listed.Level > next {
 			continue
 		}
-		t, err := readTable(table.NewFilename(id, dir), options.CompressionType(listed.Compression))
+		path := table.NewFilename(id, dir)
+		if listed.Level > 0 {
+			err := withBlocks(path, func(b blocks) error {
+				size, newestBelow = size+uint64(b.index.OnDiskSize()), max(newestBelow, b.index.MaxVersion())
+				return nil
+			})
+			if err != nil {
+				return 0, false, 0, err
+			}
+			continue
+		}
+		t, err := readTable(path, options.CompressionType(listed.Compression))
 		if err != nil {
 			return 0, false, 0, err
 		}
-		if size += uint64(t.Size()); listed.Level > 0 {
-			newestBelow = max(newestBelow, t.MaxVersion())
-			continue
-		}
+		size += uint64(t.Size())
 		tables, stray = tables+1, stray || !spans(t.Smallest(), t.Biggest(), key)
 		oldest = min(oldest, oldestVersion(t))
 	}
@@ -103,13 +111,17 @@ func oldestVersion(t *table.Table) uint64 {
 func bringDown(dir string, s Settings, o Options) error {
 	s.Compactors = 0
 	s.BaseLevel = math.MaxInt64 // or badger may begin a level above the next one, and put a value there above its deletion
-	var failure error
-	x, err := openBy(dir, s, Options{Logger: o.Logger, Failed: func(err error) { failure = err }}, func(opt badger.Options) (*badger.DB, error) {
+	var failure, damage error
+	o = Options{Logger: o.Logger, Failed: func(err error) { failure = err }, Damaged: func(err error) { damage = err }}
+	x, err := openBy(dir, s, o, func(opt badger.Options) (*badger.DB, error) {
 		return badger.OpenManaged(opt.WithCompactL0OnClose(true))
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		closed := x.close()
+		err = errors.Join(failure, closed)
 	}
-	closed := x.close()
-	return errors.Join(failure, closed)
+	if damage != nil || err == nil {
+		return damage
+	}
+	return fmt.Errorf("%w: %w", ErrMerge, err)
 }

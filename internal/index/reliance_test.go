@@ -8,12 +8,13 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // Each test here shows something that badger does and does not promise, and that Dunlin relies on. One that fails after an update of badger
@@ -61,18 +62,8 @@ func fill(tb testing.TB, x *Index, done func() bool) (n int) {
 	for ; n < 5000 && !done(); n++ {
 		set(tb, x, n)
 	}
-	await(tb, fmt.Sprintf("the effect of %d transactions", n), done)
+	poll.Eventually(tb, 20*time.Second, fmt.Sprintf("the effect of %d transactions", n), done)
 	return n
-}
-
-// await waits for what a goroutine of badger does.
-func await(tb testing.TB, what string, done func() bool) {
-	tb.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !done(); runtime.Gosched() {
-		if time.Now().After(deadline) {
-			tb.Fatal("waited too long for " + what)
-		}
-	}
 }
 
 // copyTables copies what a directory has without the logs.

@@ -26,7 +26,7 @@ func (l *lastWriter) raiseStamp(ctx context.Context, w *Write) {
 	if w.Session.Hears == session.AsAsked {
 		return
 	}
-	w.id, req.Anyway = w.newID(), true
+	w.id, req.AllowSessionGaps = w.newID(), true
 	res, err := l.coordinator.Get(ctx, req)
 	if err != nil {
 		return // the clocks decide

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/session"
 )
 
@@ -32,8 +33,9 @@ func TestAListingPanicsInItsCaller(t *testing.T) {
 // the coordinator comes to list by the new one.
 func TestAListingInASessionHearsAllOfAHigherN(t *testing.T) {
 	s := &session.Session{Names: []session.Name{{Late: 4}}}
-	for n, r := range map[int]Quorum{1: {1, coordinator.Quorum}, 2: {2, coordinator.Quorum}, 3: {3, 3}} {
-		if got := listQuorum(s, r, n); got.Word != coordinator.All {
+	for n, level := range map[int]int{1: quorum.Majority, 2: quorum.Majority, 3: 3} {
+		r := quorum.Resolved{Count: n, Level: level}
+		if got := listQuorum(s, r, n); got.Level != quorum.All {
 			t.Errorf("old n %d, asked %+v: lists with %+v, which is 3 of 5", n, r, got)
 		}
 	}

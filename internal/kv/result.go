@@ -25,7 +25,7 @@ type Result struct {
 	Acks, N int
 	// Fence is the version with which the key came into being. It is 0 unless the key is strong and has a value.
 	Fence uint64
-	// Degraded: a read heard fewer replicas than it asked for, because the others are down.
+	// Degraded: a read, or the read before a typed change, heard fewer replicas than it asked for, because the others are down.
 	Degraded bool
 	// Coordinator conducted the write. It is zero for a read.
 	Coordinator ring.NodeID

@@ -3,7 +3,7 @@ package kv
 import (
 	"slices"
 
-	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -28,14 +28,14 @@ func (w *Write) learned(o vclock.Object) vclock.Object {
 
 // listQuorum returns how many of a partition's n primaries a listing must hear to have every key that the session has written or
 // seen. The client asked for r. s may be nil.
-func listQuorum(s *session.Session, r Quorum, n int) Quorum {
+func listQuorum(s *session.Session, r quorum.Resolved, n int) quorum.Resolved {
 	if s == nil {
 		return r
 	}
 	least := 1
 	switch s.Hears {
 	case session.Majority:
-		least = n/2 + 1
+		least = quorum.Count(quorum.Majority, n)
 	case session.All:
 		least = n
 	}
@@ -44,11 +44,11 @@ func listQuorum(s *session.Session, r Quorum, n int) Quorum {
 	}
 	switch {
 	case least == n: // the listing may come to use an epoch with more replicas
-		return Quorum{least, coordinator.All}
+		return quorum.Resolved{Count: least, Level: quorum.All}
 	case least <= r.Count:
 		return r
-	case r.Word == coordinator.Local: // so many primaries of any regions could miss this region's writes
-		return Quorum{least, r.Word}
+	case r.Level == quorum.Local: // so many primaries of any regions could miss this region's writes
+		return quorum.Resolved{Count: least, Level: r.Level}
 	}
-	return Quorum{least, least}
+	return quorum.Resolved{Count: least, Level: least}
 }

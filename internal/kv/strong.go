@@ -6,6 +6,7 @@ import (
 
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/crdt"
+	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/register"
 	"github.com/dunlindb/dunlin/internal/strong"
 	"github.com/dunlindb/dunlin/vclock"
@@ -31,7 +32,7 @@ type linearizable struct {
 
 // keys lists by a majority, so it shows every acknowledged write.
 func (l *linearizable) keys(ctx context.Context, req coordinator.ListRequest) (coordinator.ListPage, error) {
-	req.R, req.AtLeast = coordinator.Quorum, 0
+	req.R, req.AtLeast = quorum.Majority, 0
 	return l.coordinator.List(ctx, req)
 }
 
@@ -82,6 +83,7 @@ func (w *Write) operation() (op register.Op, err error) {
 		return op, ErrStrongChange
 	}
 	if op.Stores() {
+		op.KeepExpiry = w.KeepTTL
 		if op.Expiry = w.Expiry; op.Expiry == 0 {
 			op.TTL = w.TTL
 		}

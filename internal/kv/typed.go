@@ -31,16 +31,21 @@ func (t *typed) write(ctx context.Context, w Write) (Result, error) {
 		}
 	}
 	req := coordinator.ChangeRequest{
-		Bucket: w.Bucket, Key: w.Key, Write: crdt.Write{Change: change, Expiry: w.expiry(t.now), ID: w.id},
-		W: w.W.Word, DW: w.DW, PW: w.PW, R: w.R.Word, Sloppy: w.Sloppy, ReturnBody: w.ReturnBody,
+		Bucket: w.Bucket, Key: w.Key,
+		Write: crdt.Write{Change: change, Expiry: w.expiry(t.now), KeepExpiry: w.KeepTTL, ID: w.id, Oversize: w.Oversize},
+		W:     w.W.Level, DW: w.DW, PW: w.PW, R: w.R.Level, Sloppy: w.Sloppy, ReturnBody: w.ReturnBody,
 		InSession: w.Session != nil, Trace: w.Trace,
 	}
 	req.Seen, req.Hears = seenOf(w.Session, w.Target)
+	at := t.now().UnixMilli()
 	put, err := t.coordinator.Change(ctx, req)
 	if err != nil {
 		return Result{}, err
 	}
-	res := t.written(&w, put) // the stored sibling has a random id, so a session learns the whole key
+	if len(put.Object.Siblings) == 1 {
+		at = 0 // the sibling is the change's result, which shows even if it has expired since
+	}
+	res := t.written(&w, put, at) // the stored sibling has a random id, so a session learns the whole key
 	switch {
 	case !w.ReturnBody:
 		res.Live = res.Live[:min(len(res.Live), 1)] // siblings without values cannot be joined

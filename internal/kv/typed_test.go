@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/crdt"
@@ -83,4 +84,24 @@ func TestAChangeReadsByItsSession(t *testing.T) {
 	if seen := w.lastGet.Seen; len(seen) != 1 || !seen[0].KnownTo(added) {
 		t.Errorf("the removal names %v", seen)
 	}
+}
+
+// The window of a rate limiter ends while the replicas store the increment.
+func TestAChangeShowsItsValueAlthoughThatHasExpired(t *testing.T) {
+	w := newWorld(t)
+	w.target.Props.Type = crdt.Counter
+	hit := func(wr *Write) { wr.Change, wr.ReturnBody, wr.TTL = crdt.Counter, true, time.Second }
+	end := w.put("500", hit).Live[0].Expiry
+	w.Service = New(slowChange{oneCopy{w}}, Options{Now: w.now})
+	if res := w.put("1", hit); len(res.Live) != 1 || string(res.Live[0].Value) != "501" || res.Live[0].Expiry != end {
+		t.Errorf("the answer shows %+v", res.Live)
+	}
+}
+
+// slowChange takes a minute to acknowledge a change.
+type slowChange struct{ oneCopy }
+
+func (c slowChange) Change(ctx context.Context, req coordinator.ChangeRequest) (coordinator.PutResult, error) {
+	defer func() { c.clock = c.clock.Add(time.Minute) }()
+	return c.oneCopy.Change(ctx, req)
 }

@@ -27,7 +27,7 @@ func (m *Manager) HandedOver() error {
 		return nil
 	}
 	wake(m.handoverWanted)
-	return errors.New("other members are being told the properties of buckets and the users")
+	return errors.New("sending the bucket properties and the users to other members")
 }
 
 // handOver makes a handover whenever HandedOver asks for one.

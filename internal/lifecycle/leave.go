@@ -90,7 +90,7 @@ func mustStay(l ring.Layout, id ring.NodeID) error {
 	}
 	members := len(l.MembersIn(region))
 	if members <= l.N {
-		return fmt.Errorf("%s has %d members, and N=%d replicas of each key need as many; stop it for a while, or let it go with dunlin leave", where, members, l.N)
+		return fmt.Errorf("%s has %d members, and n=%d replicas of each key need as many; stop it for a while, or let it go with dunlin leave", where, members, l.N)
 	}
 	for _, b := range l.Buckets {
 		if members <= b.N {

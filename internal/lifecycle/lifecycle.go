@@ -50,6 +50,7 @@ type Manager struct {
 
 	dropping       chan struct{} // a lock, held while partitions are dropped
 	sweepWanted    chan struct{}
+	epochsChanged  chan struct{}
 	handoverWanted chan struct{}
 	handedOver     atomic.Pointer[settings] // what a member that stays is known to have
 
@@ -59,7 +60,10 @@ type Manager struct {
 
 // New returns a Manager without its parts, because those are built with its methods as callbacks.
 func New() *Manager {
-	return &Manager{dropping: make(chan struct{}, 1), sweepWanted: make(chan struct{}, 1), handoverWanted: make(chan struct{}, 1)}
+	return &Manager{
+		dropping: make(chan struct{}, 1), sweepWanted: make(chan struct{}, 1), handoverWanted: make(chan struct{}, 1),
+		epochsChanged: make(chan struct{}, 1),
+	}
 }
 
 // Connect gives the Manager its parts. Call it once, before any of them is started.
@@ -72,6 +76,7 @@ func (m *Manager) Start() {
 	m.running.Go(func() { m.verify(ctx) })
 	m.running.Go(func() { m.sweep(ctx) })
 	m.running.Go(func() { m.handOver(ctx) })
+	m.running.Go(func() { m.followEpochs(ctx) })
 }
 
 // Close ends what Start has started, and waits for it.

@@ -16,6 +16,7 @@ import (
 //  2. The node drops its leftovers of the partitions that it gains. They may hold values that were deleted meanwhile.
 //  3. It enters the reap rounds of these partitions while it holds nothing of them.
 //  4. It marks them as being filled.
+//  5. It notes the epoch in its logs of changes.
 //
 // A new member takes steps 2 and 3 for all partitions. It may get hints for any of them, and must accept none that was read
 // before a key was reaped. So a member that had left drops its hints and all partitions, also those that it owns only in an
@@ -24,6 +25,14 @@ func (m *Manager) Prepare(ctx context.Context, e *ring.Epochs) error {
 	if err := m.number(ctx, e); err != nil {
 		return err
 	}
+	if err := m.gain(ctx, e); err != nil {
+		return err
+	}
+	return m.noteEpochs(ctx, e)
+}
+
+// gain takes steps 2 to 4 of Prepare.
+func (m *Manager) gain(ctx context.Context, e *ring.Epochs) error {
 	now := m.deps.Cluster.Epochs()
 	gained := e.Filling(m.deps.Self)
 	entered, joins := gained, false
@@ -59,7 +68,7 @@ func (m *Manager) Prepare(ctx context.Context, e *ring.Epochs) error {
 		drop = m.deps.Store.Forget
 	}
 	if err := drop(ctx, entered); err != nil {
-		return fmt.Errorf("dropping what is left of an earlier time: %w", err)
+		return fmt.Errorf("dropping leftover data of an earlier epoch: %w", err)
 	}
 	rounds, err := m.roundsOf(ctx, e, entered)
 	if err != nil {
@@ -118,7 +127,7 @@ func (m *Manager) oldMembers(e *ring.Epochs) (old []ring.NodeID) {
 // apply the wrong policy. Members with an older program have no users.
 func (m *Manager) learnSettings(ctx context.Context, old []ring.NodeID) error {
 	if m.deps.Access.SyncFrom(ctx, old) == 0 || m.deps.Buckets.SyncFrom(ctx, old) == 0 {
-		return errors.New("no member tells the users and the properties of buckets")
+		return errors.New("the users and the bucket properties are not stored yet; start the members that are down, and check this disk")
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ func (m *Manager) roundsOfLeaver(ctx context.Context, e *ring.Epochs, ps []int) 
 		}
 	}
 	if len(rounds) == 0 {
-		return nil, errors.New("this node leaves, and no member that stays tells its reap rounds")
+		return nil, errors.New("this node leaves, and no remaining member has sent its reap rounds; start the members that are down")
 	}
 	return rounds, nil
 }
@@ -131,7 +131,7 @@ func gather(ctx context.Context, sources map[int][]ring.NodeID, ask func(context
 			late.Reset(roundsLate)
 		}
 		if pending == 0 {
-			return nil, fmt.Errorf("nobody tells the reap rounds of %d partitions: %w", len(sources)-len(g.rounds), errors.Join(slices.Collect(maps.Values(g.failed))...))
+			return nil, fmt.Errorf("no member has sent the reap rounds of %d partitions: %w", len(sources)-len(g.rounds), errors.Join(slices.Collect(maps.Values(g.failed))...))
 		}
 		select {
 		case a := <-answers:

@@ -54,7 +54,7 @@ func TestRoundsAreGatheredFromWhoAnswers(t *testing.T) {
 				if !maps.Equal(got, x.want) || (err == nil) != (x.want != nil) {
 					t.Errorf("%v, %v", got, err)
 				}
-				if err != nil && !strings.Contains(err.Error(), "nobody tells the reap rounds of 3 partitions") {
+				if err != nil && !strings.Contains(err.Error(), "no member has sent the reap rounds of 3 partitions") {
 					t.Error(err)
 				}
 				if took := time.Since(began); took > x.took {

@@ -19,8 +19,11 @@ const (
 	reclaimWithin = time.Minute
 )
 
-// EpochChanged makes the node look for partitions to drop. It does not block.
-func (m *Manager) EpochChanged() { wake(m.sweepWanted) }
+// EpochChanged makes the node look for partitions to drop, and tell its logs of changes. It does not block.
+func (m *Manager) EpochChanged() {
+	wake(m.sweepWanted)
+	wake(m.epochsChanged)
+}
 
 // sweep drops the partitions that this node no longer owns, while no change is under way, and frees their disk space.
 func (m *Manager) sweep(ctx context.Context) {
@@ -33,7 +36,8 @@ func (m *Manager) sweep(ctx context.Context) {
 		begin := time.Now()
 		dropped, more, err := m.dropSome(ctx)
 		if err != nil && ctx.Err() == nil {
-			m.deps.Log.Warn("partitions of other nodes are still on the disk", "op", "drop", "err", err)
+			m.deps.Log.Warn("cannot drop partitions that other nodes own now, so they keep their disk space; check the disk",
+				"op", "drop", "err", err)
 		}
 		total += dropped
 		wait := dropEvery
@@ -88,6 +92,7 @@ func (m *Manager) reclaim(ctx context.Context, again *time.Timer) {
 		return
 	}
 	if err := m.deps.Store.Reclaim(ctx); err != nil && ctx.Err() == nil {
-		m.deps.Log.Warn("the disk space of dropped partitions comes back later", "op", "reclaim", "err", err)
+		m.deps.Log.Warn("cannot free the space of dropped partitions yet, so the disk stays fuller for now; "+
+			"if space is short, enlarge the disk", "op", "reclaim", "err", err)
 	}
 }

@@ -53,7 +53,8 @@ func (m *Manager) verify(ctx context.Context) {
 	pause := verifyPause
 	for err := m.enterLostRounds(life); err != nil && life.Err() == nil; err = m.enterLostRounds(life) { // the peers may be starting, too
 		if ctx.Err() != nil && pause == verifyPause {
-			m.deps.Log.Warn("the journal is damaged, and the reap rounds that it may have lost are not known yet", "op", "open", "err", err)
+			m.deps.Log.Warn("the journal is damaged, so this node needs the reap rounds of its peers before its data counts again; "+
+				"start the members that are down", "op", "open", "err", err)
 			m.deps.Gate.Open()
 			pause = time.Second
 		}

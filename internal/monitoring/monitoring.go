@@ -58,8 +58,10 @@ func (s Setup) Files(dir string) ([]File, error) {
 	}{s, dashboards}
 	files := []File{{"dunlin-rules.yml", []byte(docs.AlertRules)}, {"grafana/dashboards/dunlin.json", []byte(Dashboard)}}
 	for _, f := range []struct{ name, template string }{
+		{"grafana/provisioning/alerting/dunlin.yml", "empty.yml.tmpl"},
 		{"grafana/provisioning/dashboards/dunlin.yml", "provider.yml.tmpl"},
 		{"grafana/provisioning/datasources/dunlin.yml", "datasource.yml.tmpl"},
+		{"grafana/provisioning/plugins/dunlin.yml", "empty.yml.tmpl"},
 		{"prometheus.yml", "prometheus.yml.tmpl"},
 	} {
 		var text bytes.Buffer

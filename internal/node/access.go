@@ -79,7 +79,8 @@ func (n *Node) closeAsOthers(ctx context.Context, old []ring.NodeID) error {
 	for _, id := range old {
 		access, err := n.accessOf(ctx, id)
 		if err != nil {
-			n.log.Warn("a member does not say whether its clients need credentials", "op", "access", "peer", id, "err", err)
+			n.log.Warn("cannot ask a member whether its clients need credentials, so this node may apply another rule; start that member",
+				"op", "access", "peer", id, "err", err)
 			continue
 		}
 		if heard = true; access != config.AccessRequired {

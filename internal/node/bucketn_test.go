@@ -10,6 +10,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
@@ -20,7 +21,7 @@ func TestPlanOfABucketsN(t *testing.T) {
 	cfg := settings(t, 3)
 	var nodes []*Node
 	for i := range cfg {
-		cfg[i].N, cfg[i].Partitions = 2, 64
+		cfg[i].N, cfg[i].Partitions, cfg[i].TransferRate = 2, 64, 100e6
 	}
 	for _, c := range cfg {
 		nodes = append(nodes, start(t, c))
@@ -46,6 +47,9 @@ func TestPlanOfABucketsN(t *testing.T) {
 	raise := plan(3)
 	if raise.Moved != 64 || raise.Slots != 3*64 || len(raise.Nodes) != 3 || raise.Seconds <= 0 {
 		t.Errorf("raising n: %+v", raise)
+	}
+	if moved := raise.Seconds * 100e6; moved < float64(raise.Bytes)/4 || moved > float64(raise.Bytes) {
+		t.Errorf("%d bytes for three nodes take %v s at 100 MB/s", raise.Bytes, raise.Seconds)
 	}
 	gains := map[string]int{}
 	for _, s := range raise.Nodes {
@@ -133,7 +137,7 @@ func TestALowerNKeepsAWholeValue(t *testing.T) {
 			if !nodes[stays].cluster.Ring().IsPrimary(keyOf(nodes[stays], 0).Partition, first) {
 				t.Fatal("another node keeps the key")
 			}
-			wait(t, "nothing is being healed", func() error {
+			poll.Eventually(t, time.Minute, "nothing is being healed", func() error {
 				if left := nodes[stays].syncer.Status().Healing; left > 0 {
 					return fmt.Errorf("%d records", left)
 				}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"time"
 
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/storage"
@@ -38,7 +37,7 @@ func (m membership) planOfBucket(ctx context.Context, now, then *ring.Ring, buck
 	plan.SizeUnknown = plan.Moved > 0 && now.Owns(m.n.self()) == 0
 	each, err := m.n.bytesOfBucket(ctx, now, bucket)
 	plan.Bytes = int64(each * float64(plan.Moved))
-	plan.Seconds = time.Duration(each * float64(most) / transferRate * float64(time.Second)).Seconds()
+	plan.Seconds = m.secondsToFill(each * float64(most))
 	return plan, err
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ func (n *Node) listen(ctx context.Context) error {
 	}
 	l, err := listen(ctx, n.cfg.HTTP)
 	if err != nil {
-		return config.Problem("http", fmt.Errorf("cannot listen on %s: %w", n.cfg.HTTP, err))
+		return listenProblem("http", n.cfg.HTTP, fmt.Errorf("cannot listen on %s: %w", n.cfg.HTTP, err))
 	}
 	n.listener = l
 	n.onStop(func() { _ = l.Close() })
@@ -51,36 +52,68 @@ func (n *Node) clientOptions() api.Options {
 
 func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), n.gate, n.peers} }
 
+func (n *Node) newKV() *kv.Service {
+	return kv.New(n.coordinator, kv.Options{
+		Registers: n.strong, Groups: n.coordinator, Now: n.deps.Now,
+		MayGroup:       func() bool { return n.cluster.Able(cluster.CapGroups) },
+		OlderNodes:     func() bool { return !n.cluster.Able(cluster.CapPackedContexts) },
+		WithoutKeepTTL: func() []string { return n.outdated(cluster.CapKeepTTL) },
+		WithoutRanges:  func() []string { return n.outdated(cluster.CapRanges) },
+	})
+}
+
+// outdated names the members that are known to lack a capability.
+func (n *Node) outdated(want cluster.Capabilities) (names []string) {
+	for _, id := range n.cluster.Outdated(want) {
+		names = append(names, cmp.Or(n.view().Name(id), id.String()))
+	}
+	return names
+}
+
 func (n *Node) newHandler() (*api.Handler, error) {
 	return api.New(api.Deps{
-		KV:      kv.New(n.coordinator, kv.Options{Registers: n.strong, Now: n.deps.Now, OlderNodes: func() bool { return !n.cluster.Able(cluster.CapPackedContexts) }}),
+		KV:      n.newKV(),
 		Buckets: n.buckets, Access: n.access, Cluster: n.view(), Watch: n.watch.Load(), Explain: n.coordinator, Healing: healing{n}, Membership: membership{n},
-		Measured: n.coordinator.Measured, Vitals: n.vitals, Survey: n.surveyor.Take,
+		Measured: n.coordinator.Measured, Vitals: n.vitals, Survey: n.surveyor.Take, Backups: n.backups, Feed: n.feed, Events: n.events,
 		Peers: n.transport, Self: n.self(), Name: n.cfg.Name, Build: version.Get(), Registry: n.registry, Log: n.log, Now: n.deps.Now,
 	}, n.clientOptions())
 }
 
-func (n *Node) serveClients(context.Context) error {
-	var handler http.Handler = n.handler
-	if n.deps.Wrap != nil {
-		handler = n.deps.Wrap(handler)
-	}
-	n.http = server.New(server.Options{}, handler)
+// serveHTTP begins to answer on the listeners, at first only /livez.
+func (n *Node) serveHTTP(context.Context) error {
+	n.starting = newStarting(n.cfg.Name)
+	n.http = server.New(server.Options{}, n.starting)
 	var served sync.WaitGroup
 	serve := func(f func() error) {
 		served.Go(func() {
 			if err := f(); !errors.Is(err, http.ErrServerClosed) {
-				select {
-				case n.failed <- fmt.Errorf("clients can no longer be answered: %w", err):
-				default:
-				}
+				n.fail(fmt.Errorf("clients can no longer be answered: %w", err))
 			}
 		})
 	}
 	serve(func() error { return n.http.Serve(n.listener) })
-	where := []any{"http", n.listener.Addr().String(), "rpc", n.cfg.RPC, "gossip", n.cfg.Gossip, "id", n.self()}
 	if n.secured.listener != nil {
 		serve(n.serveTLS)
+	}
+	n.onStop(func() {
+		n.starting.end(nil)
+		_ = n.http.Close() // of a start that has failed
+		served.Wait()
+	})
+	return nil
+}
+
+func (n *Node) serveClients(context.Context) error {
+	if n.deps.Inspect != nil {
+		n.deps.Inspect(n.store, n.cluster.Epochs)
+	}
+	var handler http.Handler = n.handler
+	if n.deps.Wrap != nil {
+		handler = n.deps.Wrap(handler)
+	}
+	n.starting.end(handler)
+	where := []any{"http", n.listener.Addr().String(), "rpc", n.cfg.RPC, "gossip", n.cfg.Gossip, "id", n.self()}
+	if n.secured.listener != nil {
 		where = append(where, "https", n.secured.listener.Addr().String())
 	}
 	n.onStop(func() {
@@ -90,11 +123,11 @@ func (n *Node) serveClients(context.Context) error {
 		if err := n.http.Shutdown(ctx); err != nil {
 			_ = n.http.Close()
 		}
-		served.Wait()
 	})
 	n.log.Info("serving clients", where...)
 	if n.secured.listener != nil && !onLoopback(n.listener) {
-		n.log.Warn("clients are answered without TLS, too; when none needs that, set --http 127.0.0.1:8000", "op", "tls", "http", n.listener.Addr().String())
+		n.log.Warn("clients are answered without TLS, too, so tokens can travel in the clear; "+
+			"when no client needs that, set --http 127.0.0.1:8000", "op", "tls", "http", n.listener.Addr().String())
 	}
 	if warning := n.exposed(); warning != "" {
 		n.log.Warn(warning, "op", "access")

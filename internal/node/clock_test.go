@@ -12,6 +12,7 @@ import (
 
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -106,7 +107,7 @@ func TestClocksSetForthAndBack(t *testing.T) {
 		nodes[i] = startAt(t, cfg[i], clocks[i])
 		ready(t, nodes[i])
 		for j := range nodes { // not each of them has heard of it yet
-			wait(t, "all nodes serve together again", func() error {
+			poll.Eventually(t, time.Minute, "all nodes serve together again", func() error {
 				if status, b := do(t, "PUT", url(j, "/kv/last/probe?w=3"), []byte("x")); status != 204 {
 					return fmt.Errorf("%d %s", status, b)
 				}
@@ -120,7 +121,7 @@ func TestClocksSetForthAndBack(t *testing.T) {
 	}
 	write("all right again")
 	tooFarAhead(t, clocks[2], url, want)
-	wait(t, "nothing acknowledged is missing", func() error { return l.missing(nodes...) })
+	poll.Eventually(t, time.Minute, "nothing acknowledged is missing", func() error { return l.missing(nodes...) })
 
 	// Hints wait for nobody's clock, and a tombstone is removed.
 	if err := nodes[2].Stop(); err != nil {
@@ -133,12 +134,12 @@ func TestClocksSetForthAndBack(t *testing.T) {
 	want(204, "DELETE", url(0, "/kv/b/brief?w=2"), "")
 	nodes[2] = startAt(t, cfg[2], clocks[2])
 	ready(t, nodes[2])
-	wait(t, "n3 caught up", func() error { return l.missing(nodes...) })
+	poll.Eventually(t, time.Minute, "n3 caught up", func() error { return l.missing(nodes...) })
 	// The value was stamped an hour ahead, and so is what replaced it: its tombstone is old enough an hour later.
 	for i := range clocks {
 		clocks[i].set(2 * time.Hour)
 	}
-	wait(t, "the tombstone is removed", func() error {
+	poll.Eventually(t, time.Minute, "the tombstone is removed", func() error {
 		for _, n := range nodes {
 			if held := l.on(n, "brief"); len(held) > 0 {
 				return fmt.Errorf("%s holds %d", n.cfg.Name, len(held))
@@ -186,7 +187,7 @@ func TestAClockThatIsOffShows(t *testing.T) {
 	if _, err := fmt.Sscan(value, &clock); err != nil || !aboutAYear(clock-float64(time.Now().Unix())) {
 		t.Errorf("the metric is %f, %v", clock, err)
 	}
-	wait(t, "n1 sees that n2 is a year ahead", func() error {
+	poll.Eventually(t, time.Minute, "n1 sees that n2 is a year ahead", func() error {
 		_, b := do(t, "GET", "http://"+nodes[0].Addr().String()+"/cluster/overview", nil)
 		var doc client.Overview
 		if err := json.Unmarshal(b, &doc); err != nil {

@@ -48,7 +48,7 @@ func regionCosts(now, then ring.Layout) (out []string) {
 		case len(then.MembersIn(region)) > 0:
 			out = append(out, fmt.Sprintf("region %s will hold no copies: requests to its nodes will wait for other regions", region))
 		case slices.ContainsFunc(now.MembersIn(region), func(m ring.Member) bool { return then.IsRemoved(m.ID) }):
-			out = append(out, fmt.Sprintf("region %s is given up: its local writes that have not reached another region are lost", region))
+			out = append(out, fmt.Sprintf("region %s is removed: its local writes that have not reached another region are lost", region))
 		default:
 			out = append(out, fmt.Sprintf("region %s loses its last member, and will hold no copies", region))
 		}

@@ -81,8 +81,8 @@ func TestPlansWithRegions(t *testing.T) {
 		{"x y", ring.Change{Leave: []ring.NodeID{{7}}}, nil, false},
 		{"x y", ring.Change{Remove: []ring.NodeID{{1}}}, []string{"only 2 of 3 replicas in region x"}, false},
 		{"x y z", ring.Change{Remove: []ring.NodeID{{1}, {2}}}, []string{"only 1 of 3 replicas in region x"}, true},
-		{"x y z", ring.Change{Remove: []ring.NodeID{{1}, {2}, {3}}}, []string{"region x is given up"}, true},
-		{"x y", ring.Change{Remove: []ring.NodeID{{1}, {2}, {3}, {7}}}, []string{"given up", "votes of 5 of the 8 members, and 4 answer"}, true},
+		{"x y z", ring.Change{Remove: []ring.NodeID{{1}, {2}, {3}}}, []string{"region x is removed"}, true},
+		{"x y", ring.Change{Remove: []ring.NodeID{{1}, {2}, {3}, {7}}}, []string{"is removed", "votes of 5 of the 8 members, and 4 answer"}, true},
 	} {
 		now := all
 		now.Regions = strings.Fields(x.holding)

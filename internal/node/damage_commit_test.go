@@ -14,6 +14,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/ring"
@@ -186,7 +187,7 @@ func TestCommitErrorsOnARunningNode(t *testing.T) {
 				t.Errorf("%s: after the restart: %d %s", name, status, b)
 			}
 		}
-		wait(t, name+": nothing acknowledged is missing", func() error { return l.missing(append(peers, bad)...) })
+		poll.Eventually(t, time.Minute, name+": nothing acknowledged is missing", func() error { return l.missing(append(peers, bad)...) })
 		l.look(append(peers, bad)...)
 	}
 	t.Logf("%d dots, each of one value", len(l.dots))
@@ -249,18 +250,4 @@ func find(siblings []vclock.Sibling, value string) vclock.Sibling {
 		}
 	}
 	return vclock.Sibling{}
-}
-
-func wait(t *testing.T, what string, f func() error) {
-	t.Helper()
-	for deadline := time.Now().Add(60 * time.Second); ; {
-		err := f()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("not %s: %v", what, err)
-		}
-		<-time.After(50 * time.Millisecond)
-	}
 }

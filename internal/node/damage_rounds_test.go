@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
@@ -53,7 +54,7 @@ func TestALateRepairMeetsNoLostRound(t *testing.T) {
 			_, err := nodes[0].transport.Call(ctx, target, coordinator.EndpointMerge, repair)
 			t.Log("the repair:", err)
 			ready(t, nodes...)
-			wait(t, "the partition is whole", func() error {
+			poll.Eventually(t, time.Minute, "the partition is whole", func() error {
 				if mark, _ := nodes[2].store.Marks(k.Partition); mark != 0 || nodes[2].store.MayHaveLostRounds() {
 					return fmt.Errorf("mark %v", mark)
 				}

@@ -10,8 +10,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/dunlindb/dunlin/antientropy"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
@@ -35,7 +37,7 @@ func TestADamagedValueIsHealed(t *testing.T) {
 		t.Fatal(err)
 	}
 	saw := false
-	wait(t, "healed", func() error {
+	poll.Eventually(t, time.Minute, "healed", func() error {
 		status, b := do(t, "GET", url+"/cluster/explain/b/k", nil)
 		damaged := bytes.Contains(b, []byte(`"damaged":true`))
 		saw = saw || damaged
@@ -68,7 +70,7 @@ func TestADamagedValueWithoutAnotherCopy(t *testing.T) {
 		if status, b := do(t, "POST", url+"/cluster/repair", nil); status >= 300 {
 			t.Fatalf("repair: %d %s", status, b)
 		}
-		wait(t, "repaired", func() error {
+		poll.Eventually(t, time.Minute, "repaired", func() error {
 			if p := n.syncer.RepairProgress(); p.State != antientropy.RepairDone || n.syncer.Status().Healing > 0 {
 				return fmt.Errorf("%+v", p)
 			}
@@ -112,7 +114,7 @@ func TestACrashForgetsNoDamagedValue(t *testing.T) {
 	n = start(t, c)
 	ready(t, n)
 	url := "http://" + n.Addr().String() + "/kv/b/"
-	wait(t, "no partition counts as damaged", func() error {
+	poll.Eventually(t, time.Minute, "no partition counts as damaged", func() error {
 		if mark, _ := n.store.Marks(n.cluster.Epochs().Partition("b", "k")); mark != 0 {
 			return fmt.Errorf("mark %v", mark)
 		}
@@ -122,7 +124,7 @@ func TestACrashForgetsNoDamagedValue(t *testing.T) {
 		if status, b := do(t, "GET", url+"k", nil); status != 503 || !bytes.Contains(b, []byte("the value is damaged")) {
 			t.Errorf("GET: %d %s", status, b)
 		}
-		wait(t, "nothing is being healed", func() error {
+		poll.Eventually(t, time.Minute, "nothing is being healed", func() error {
 			if left := n.syncer.Status().Healing; left > 0 {
 				return fmt.Errorf("%d records", left)
 			}
@@ -199,7 +201,7 @@ func TestDamageMovesNoBucket(t *testing.T) {
 	if status, b := do(t, "PUT", bucket, []byte(`{"n":1}`)); status != 202 {
 		t.Fatalf("n=1: %d %s", status, b)
 	}
-	wait(t, "the change is through", func() error {
+	poll.Eventually(t, time.Minute, "the change is through", func() error {
 		if e := n.cluster.Epochs(); e.Changing() || e.Newest().Layout().NFor("b") != 1 {
 			return fmt.Errorf("epochs %v", n.cluster.Progress().Live)
 		}
@@ -221,7 +223,7 @@ func TestDamageMovesNoBucket(t *testing.T) {
 	n = start(t, c)
 	ready(t, n)
 	for i := range 10 {
-		wait(t, "the key is found", func() error {
+		poll.Eventually(t, time.Minute, "the key is found", func() error {
 			if status, b := do(t, "GET", fmt.Sprintf("http://%s/kv/b/k%d", n.Addr(), i), nil); status != 200 || string(b) != "precious" {
 				return fmt.Errorf("%d %s", status, b)
 			}
@@ -303,7 +305,7 @@ func TestAHintOnADamagedValueSurvivesALeave(t *testing.T) {
 			if fault {
 				damageLastMention(t, cfg[2].Data, old)
 			}
-			wait(t, "down", func() error {
+			poll.Eventually(t, time.Minute, "down", func() error {
 				if nodes[0].cluster.Alive(id) || nodes[1].cluster.Alive(id) {
 					return fmt.Errorf("alive")
 				}
@@ -314,7 +316,7 @@ func TestAHintOnADamagedValueSurvivesALeave(t *testing.T) {
 			}
 			nodes[2] = start(t, cfg[2])
 			ready(t, nodes...)
-			wait(t, "delivered", func() error {
+			poll.Eventually(t, time.Minute, "delivered", func() error {
 				for _, n := range nodes {
 					for _, h := range n.store.HintTargets() {
 						if h.Hints > 0 {
@@ -362,7 +364,7 @@ func TestAnIncompleteRecordIsTakenOver(t *testing.T) {
 				third := nodes[2].self()
 				stop(2)
 				k, value := keyOf(nodes[0], 0), []byte(strings.Repeat("precious ", 100))
-				wait(t, "down", func() error {
+				poll.Eventually(t, time.Minute, "down", func() error {
 					if nodes[1].cluster.Alive(third) {
 						return fmt.Errorf("alive")
 					}
@@ -401,7 +403,7 @@ func TestAnIncompleteRecordIsTakenOver(t *testing.T) {
 				ready(t, nodes[2])
 				nodes[1] = start(t, cfg[1])
 				ready(t, nodes...)
-				wait(t, "whole", func() error {
+				poll.Eventually(t, time.Minute, "whole", func() error {
 					if mark, _ := nodes[1].store.Marks(k.Partition); mark != 0 {
 						return fmt.Errorf("mark %v", mark)
 					}
@@ -479,7 +481,7 @@ func recountMisreading(t *testing.T, n *Node, p int, value []byte) {
 	if _, err := n.store.Recount(t.Context(), p); err != nil {
 		t.Fatal(err)
 	}
-	wait(t, "counted", func() error {
+	poll.Eventually(t, time.Minute, "counted", func() error {
 		if _, ready := n.store.Root(p); !ready {
 			return fmt.Errorf("partition %d is not ready", p)
 		}

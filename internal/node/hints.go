@@ -51,7 +51,7 @@ func (h hints) dropped(ctx context.Context, target ring.NodeID, k replica.Key, e
 	if markErr := h.store.MarkDropped(ctx, target, k); markErr != nil {
 		err = errors.Join(err, markErr)
 	}
-	return fmt.Errorf("%w: %w", coordinator.ErrFull, err)
+	return fmt.Errorf("%w: %w", replica.ErrFull, err)
 }
 
 // Get implements coordinator.Hints. The hints of an older copy may be of keys that were removed for good. Nor may it say that it has none.

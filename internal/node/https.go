@@ -32,7 +32,7 @@ func (n *Node) listenTLS(ctx context.Context) (err error) {
 		return config.Problem(settingOf(files, err), config.AboutAccess(err))
 	}
 	if n.secured.listener, err = listenForClients(ctx, n.cfg.HTTPS); err != nil {
-		return config.Problem("https", fmt.Errorf("cannot listen on %s: %w", n.cfg.HTTPS, err))
+		return listenProblem("https", n.cfg.HTTPS, fmt.Errorf("cannot listen on %s: %w", n.cfg.HTTPS, err))
 	}
 	n.onStop(func() { _ = n.secured.listener.Close() })
 	return nil

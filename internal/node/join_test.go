@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
@@ -108,7 +109,7 @@ func TestAJoinerThatIsRemovedTakesNoHintWithIt(t *testing.T) {
 		if err := n.Stop(); err != nil {
 			t.Fatal(err)
 		}
-		wait(t, "it is down", func() error {
+		poll.Eventually(t, time.Minute, "it is down", func() error {
 			if nodes[0].cluster.Alive(id) || nodes[1].cluster.Alive(id) {
 				return fmt.Errorf("%s is not", n.cfg.Name)
 			}
@@ -131,14 +132,14 @@ func TestAJoinerThatIsRemovedTakesNoHintWithIt(t *testing.T) {
 	down(joiner)
 	nodes[2] = start(t, cfgs[2])
 	ready(t, nodes[2])
-	wait(t, "the joiner is removed", func() error {
+	poll.Eventually(t, time.Minute, "the joiner is removed", func() error {
 		status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/remove/n4", nodes[0].Addr()), nil)
 		if status/100 != 2 {
 			return fmt.Errorf("%d %s", status, b)
 		}
 		return nil
 	})
-	wait(t, "all is quiet", func() error {
+	poll.Eventually(t, time.Minute, "all is quiet", func() error {
 		for _, n := range nodes {
 			if e := n.cluster.Epochs(); e.Changing() || e.Newest().Epoch() < 3 || n.handoff.Pending() > 0 {
 				return fmt.Errorf("%s: %v, %d hints", n.cfg.Name, n.cluster.Progress().Waiting, n.handoff.Pending())

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/ring"
@@ -23,7 +25,7 @@ func TestALeaverThatIsTakenBackBringsNothingBack(t *testing.T) {
 	if status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/leave/%s", nodes[0].Addr(), leaver.cfg.Name), nil); status/100 != 2 {
 		t.Fatalf("leave: %d %s", status, b)
 	}
-	wait(t, "leaving", func() error {
+	poll.Eventually(t, time.Minute, "leaving", func() error {
 		if e := leaver.cluster.Epochs(); !e.Changing() {
 			return fmt.Errorf("epochs %v", leaver.cluster.Progress().Live)
 		}
@@ -34,7 +36,7 @@ func TestALeaverThatIsTakenBackBringsNothingBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	done()
-	wait(t, "gone", func() error {
+	poll.Eventually(t, time.Minute, "gone", func() error {
 		if !leaver.cluster.Gone() {
 			return fmt.Errorf("epochs %v", leaver.cluster.Progress().Live)
 		}
@@ -70,7 +72,7 @@ func letLeave(t *testing.T, via, leaver *Node) {
 	if status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/leave/%s", via.Addr(), leaver.cfg.Name), nil); status/100 != 2 {
 		t.Fatalf("leave: %d %s", status, b)
 	}
-	wait(t, "gone", func() error {
+	poll.Eventually(t, time.Minute, "gone", func() error {
 		if !leaver.cluster.Gone() {
 			return fmt.Errorf("epochs %v", leaver.cluster.Progress().Live)
 		}
@@ -81,7 +83,7 @@ func letLeave(t *testing.T, via, leaver *Node) {
 // standsAlone waits until the nodes go by an epoch alone.
 func standsAlone(t *testing.T, epoch uint64, nodes []*Node) {
 	t.Helper()
-	wait(t, "the change is through", func() error {
+	poll.Eventually(t, time.Minute, "the change is through", func() error {
 		for _, n := range nodes {
 			if e := n.cluster.Epochs(); e == nil || e.Base().Epoch() != epoch {
 				return fmt.Errorf("%s: %+v", n.cfg.Name, n.cluster.Progress())
@@ -118,7 +120,7 @@ func TestALeaverThatIsTakenBackAndCancelledBringsNothingBack(t *testing.T) {
 	if status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/cancel", nodes[0].Addr()), nil); status/100 != 2 {
 		t.Fatalf("cancel: %d %s", status, b)
 	}
-	wait(t, "all know the last epoch", func() error {
+	poll.Eventually(t, time.Minute, "all know the last epoch", func() error {
 		for _, n := range stay {
 			if n.cluster.Epochs().Newest().Epoch() != 4 {
 				return fmt.Errorf("%s: %+v", n.cfg.Name, n.cluster.Progress())
@@ -187,7 +189,7 @@ func TestDamageUndoesNoDropOfALeaverThatIsTakenBack(t *testing.T) {
 			nodes[3] = start(t, cfg)
 			ready(t, nodes...)
 			k := keyOf(nodes[3], key)
-			wait(t, "the partition is whole", func() error {
+			poll.Eventually(t, time.Minute, "the partition is whole", func() error {
 				if mark, _ := nodes[3].store.Marks(k.Partition); mark != 0 {
 					return fmt.Errorf("mark %v", mark)
 				}
@@ -213,7 +215,7 @@ func TestALeaverThatIsTakenBackBringsNoHintBack(t *testing.T) {
 			nodes, key := fourWithAKey(t)
 			stay, leaver := nodes[:3], nodes[3]
 			before, k := leaver.cluster.Ring(), keyOf(leaver, key)
-			wait(t, "the leaver holds a hint", func() error {
+			poll.Eventually(t, time.Minute, "the leaver holds a hint", func() error {
 				st, err := leaver.store.Get(k)
 				if err != nil || !st.Found {
 					return fmt.Errorf("not there: %v", err)
@@ -245,7 +247,7 @@ func TestALeaverThatIsTakenBackBringsNoHintBack(t *testing.T) {
 			}
 			nodes[3] = start(t, cfg)
 			standsAlone(t, 3, nodes)
-			wait(t, "no hint is left", func() error {
+			poll.Eventually(t, time.Minute, "no hint is left", func() error {
 				if _, found, _, err := nodes[3].store.HintsOf(k); err != nil || found {
 					return fmt.Errorf("found %t, %v", found, err)
 				}

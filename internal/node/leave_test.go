@@ -12,6 +12,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // running is a node that Run runs, which can be stopped and whose end can be waited for.
@@ -58,16 +59,13 @@ func runs(t *testing.T, cfg ...config.Config) []*running {
 // await waits until the node is ready.
 func (r *running) await(t *testing.T) {
 	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); ; {
+	poll.Eventually(t, 30*time.Second, r.cfg.Name+" is ready", func() error {
 		status, err := statusOf(t, r.url("/readyz"))
-		if err == nil && status == 200 {
-			return
+		if err == nil && status != 200 {
+			err = fmt.Errorf("status %d", status)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s is not ready: %d %v", r.cfg.Name, status, err)
-		}
-		<-time.After(20 * time.Millisecond)
-	}
+		return err
+	})
 }
 
 func (r *running) url(path string) string { return "http://" + r.cfg.HTTP + path }
@@ -155,7 +153,7 @@ func TestLeaveOnStopMustStay(t *testing.T) {
 	last := runs(t, cfg[1])[0]
 	ready(t, node)
 	last.stop()
-	if err := <-last.ended; err == nil || !strings.Contains(err.Error(), "--leave-on-stop: this node stays a member: the cluster has 2 members, and N=2") {
+	if err := <-last.ended; err == nil || !strings.Contains(err.Error(), "--leave-on-stop: this node stays a member: the cluster has 2 members, and n=2") {
 		t.Fatalf("%v", err)
 	}
 	if got := node.cluster.Ring(); len(got.Members()) != 2 || got.Epoch() != 1 {
@@ -216,7 +214,7 @@ func TestALeaverHandsOverWhatItAloneKnows(t *testing.T) {
 	cancel()
 	policy := buckets.LWW
 	var changed []string
-	wait(t, "gone", func() error {
+	poll.Eventually(t, time.Minute, "gone", func() error {
 		if leaver.cluster.Gone() {
 			return nil
 		}

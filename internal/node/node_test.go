@@ -16,7 +16,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/fleet"
 	"github.com/dunlindb/dunlin/internal/lifecycle"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // settings are those of n nodes on this machine that found a cluster together.
@@ -63,15 +63,12 @@ func start(t *testing.T, c config.Config) *Node {
 func ready(t *testing.T, nodes ...*Node) {
 	t.Helper()
 	for _, n := range nodes {
-		for deadline := time.Now().Add(30 * time.Second); ; {
-			if status, _ := do(t, "GET", "http://"+n.Addr().String()+"/readyz", nil); status == 200 {
-				break
+		poll.Eventually(t, 30*time.Second, n.cfg.Name+" is ready", func() error {
+			if status, _ := do(t, "GET", "http://"+n.Addr().String()+"/readyz", nil); status != 200 {
+				return fmt.Errorf("status %d: %v", status, n.cluster.Ready())
 			}
-			if time.Now().After(deadline) {
-				t.Fatalf("%s is not ready: %v", n.cfg.Name, n.cluster.Ready())
-			}
-			<-time.After(20 * time.Millisecond)
-		}
+			return nil
+		})
 	}
 }
 
@@ -178,7 +175,7 @@ func TestRestoredDirectoryServesNothing(t *testing.T) {
 // shownAsRefused waits until the overview of a node says of another one that it serves nobody, and why.
 func shownAsRefused(t *testing.T, n *Node, name string) {
 	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); ; <-time.After(20 * time.Millisecond) {
+	poll.Eventually(t, 30*time.Second, name+" is shown as refused", func() error {
 		_, b := do(t, "GET", "http://"+n.Addr().String()+"/cluster/overview", nil)
 		var doc struct {
 			Members []struct {
@@ -192,90 +189,9 @@ func shownAsRefused(t *testing.T, n *Node, name string) {
 		}
 		for _, m := range doc.Members {
 			if m.Name == name && m.Alive && m.Ready != nil && !*m.Ready && strings.Contains(m.Reason, cluster.RolledBack) {
-				return
+				return nil
 			}
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s", b)
-		}
-	}
-}
-
-// A deleted key's tombstone goes once every replica has it and nobody can bring the value back; a key that is written
-// again lives. So it is in a bucket with an n of its own, where a node of the same slice of the hash space may hold none.
-func TestTombstonesAreReaped(t *testing.T) {
-	t.Parallel()
-	if testing.Short() {
-		t.Skip("waits for tombstones to come of age")
-	}
-	cfg := settings(t, 3)
-	var nodes []*Node
-	for _, c := range cfg {
-		n, err := Start(t.Context(), c, slog.New(slog.DiscardHandler), Deps{ReapAfter: time.Second})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = n.Stop() })
-		nodes = append(nodes, n)
-	}
-	ready(t, nodes...)
-	url := "http://" + nodes[0].Addr().String()
-	// One tombstone of the bucket is from before it had an n of its own.
-	for _, method := range []string{"PUT", "DELETE"} {
-		if status, b := do(t, method, url+"/kv/narrow/old?w=all", []byte("v")); status != 204 {
-			t.Fatalf("%d %s", status, b)
-		}
-	}
-	if status, b := do(t, "PUT", url+"/buckets/narrow", []byte(`{"n":2}`)); status != 202 {
-		t.Fatalf("%d %s", status, b)
-	}
-	wait(t, "the bucket has two replicas", func() error {
-		for _, n := range nodes {
-			if e := n.cluster.Epochs(); e.Changing() || e.Base().Epoch() != 2 {
-				return fmt.Errorf("%+v", n.cluster.Progress())
-			}
-		}
-		return nil
+		return fmt.Errorf("%s", b)
 	})
-	for _, bucket := range []string{"b", "narrow"} {
-		for i := range 20 {
-			path := fmt.Sprintf("%s/kv/%s/k%d?w=all", url, bucket, i)
-			if status, b := do(t, "PUT", path, []byte("v")); status != 204 {
-				t.Fatalf("%d %s", status, b)
-			}
-			if status, b := do(t, "DELETE", path, nil); status != 204 {
-				t.Fatalf("%d %s", status, b)
-			}
-		}
-		if status, b := do(t, "PUT", url+"/kv/"+bucket+"/k0?w=all", []byte("again")); status != 204 {
-			t.Fatalf("%d %s", status, b)
-		}
-	}
-	for deadline := time.Now().Add(60 * time.Second); ; {
-		left := 0
-		for _, n := range nodes {
-			for p := range n.cluster.Ring().Partitions() {
-				keys, _, _, err := n.store.Keys(t.Context(), p, -1, replica.Cursor{}, 10)
-				if err != nil {
-					t.Fatal(err)
-				}
-				left += len(keys)
-			}
-		}
-		if left == 5 {
-			break // only the keys that live, on three replicas and on two
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%d records are left, want 5: %+v", left, nodes[0].reaper.Status())
-		}
-		<-time.After(100 * time.Millisecond)
-	}
-	for _, bucket := range []string{"b", "narrow"} {
-		if status, b := do(t, "GET", url+"/kv/"+bucket+"/k0?r=all", nil); status != 200 || string(b) != "again" {
-			t.Fatalf("the key written again: %d %s", status, b)
-		}
-		if status, _ := do(t, "GET", url+"/kv/"+bucket+"/k1?r=all", nil); status != 404 {
-			t.Fatalf("a reaped key: %d", status)
-		}
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/transport"
 )
 
@@ -147,9 +148,7 @@ func (c *counted) want(method, url string, body []byte, status int) {
 // What an operation costs three nodes, beside time: the client's allocations are in it, and the guard is what was
 // measured with a little room. A lower figure belongs here; a higher one needs a reason.
 func TestWhatAnOperationCosts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the race detector, which runs with -short, allocates")
-	}
+	tier.SkipRace(t, "the detector allocates")
 	c := startCounted(t, 3)
 	small, large := bytes.Repeat([]byte("v"), 1<<10), bytes.Repeat([]byte("v"), 64<<10)
 	c.want("PUT", c.url(0, "/buckets/b"), []byte(`{"conflict":"lww"}`), 200)

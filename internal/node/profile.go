@@ -7,8 +7,6 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"time"
-
-	"github.com/dunlindb/dunlin/internal/config"
 )
 
 // serveProfiles serves the process's profiles where the settings ask for it, on a listener of its own: what clients can
@@ -19,7 +17,7 @@ func (n *Node) serveProfiles(ctx context.Context) error {
 	}
 	l, err := listenForClients(ctx, n.cfg.Pprof)
 	if err != nil {
-		return config.Problem("pprof", fmt.Errorf("cannot listen on %s: %w", n.cfg.Pprof, err))
+		return listenProblem("pprof", n.cfg.Pprof, fmt.Errorf("cannot listen on %s: %w", n.cfg.Pprof, err))
 	}
 	routes := http.NewServeMux() // without pprof.Cmdline, because flags may have secrets
 	routes.HandleFunc("/debug/pprof/", pprof.Index)
@@ -31,7 +29,8 @@ func (n *Node) serveProfiles(ctx context.Context) error {
 	go func() {
 		defer close(served)
 		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			n.log.Warn("profiles are no longer served", "op", "pprof", "err", err)
+			n.log.Warn("the server for profiles has failed, and all else goes on; restart the node if you need profiles",
+				"op", "pprof", "err", err)
 		}
 	}()
 	n.onStop(func() {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
@@ -19,9 +20,7 @@ import (
 func TestVersionVectorsArePruned(t *testing.T) {
 	tier.Heavy(t)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("waits for the reaper")
-	}
+	tier.SkipRace(t, "it waits for the reaper")
 	var nodes []*Node
 	for _, c := range settings(t, 3) {
 		n, err := Start(t.Context(), c, slog.New(slog.DiscardHandler), Deps{ReapAfter: time.Second})
@@ -57,7 +56,7 @@ func TestVersionVectorsArePruned(t *testing.T) {
 	for i := range keys {
 		_, before[i] = withContext(t, "GET", fmt.Sprintf("%s/kv/b/k%d?r=3", url, i), "", "")
 	}
-	wait(t, "all version vectors are short", func() error {
+	poll.Eventually(t, time.Minute, "all version vectors are short", func() error {
 		for i := range keys {
 			for _, n := range nodes {
 				st, err := n.store.Get(key(i))

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
@@ -69,7 +70,7 @@ func forgetHost(t *testing.T, up int) {
 	property("1s")
 	away := nodes[2].self()
 	stop(nodes[2]) // so n4 has hints for it
-	wait(t, "n3 is down", func() error {
+	poll.Eventually(t, time.Minute, "n3 is down", func() error {
 		if nodes[0].cluster.Alive(away) || nodes[1].cluster.Alive(away) {
 			return errors.New("not yet")
 		}
@@ -102,7 +103,7 @@ func forgetHost(t *testing.T, up int) {
 		t.Fatalf("%d values were not restored", n)
 	}
 	joined := start(t, cfgs[4])
-	wait(t, "n5 is let in", func() error {
+	poll.Eventually(t, time.Minute, "n5 is let in", func() error {
 		if e := joined.cluster.Epochs(); e == nil {
 			return joined.cluster.Ready()
 		}
@@ -110,7 +111,7 @@ func forgetHost(t *testing.T, up int) {
 	})
 	stop(nodes[up:3]...)
 	nodes[3] = start(t, cfgs[3])
-	wait(t, "n4 has refused the restored ones", func() error {
+	poll.Eventually(t, time.Minute, "n4 has refused the restored ones", func() error {
 		for _, n := range nodes[:up] {
 			if !n.cluster.Stopped() {
 				return errors.New("not yet")
@@ -180,7 +181,7 @@ func TestARestoredClusterKeepsWhatItMoves(t *testing.T) {
 	}
 	through := func(epoch uint64, nodes ...*Node) {
 		t.Helper()
-		wait(t, "the change is through", func() error {
+		poll.Eventually(t, time.Minute, "the change is through", func() error {
 			for _, n := range nodes {
 				if e := n.cluster.Epochs(); e == nil || e.Changing() || e.Newest().Epoch() != epoch {
 					return fmt.Errorf("%s: epochs %v", n.cfg.Name, n.cluster.Progress().Live)
@@ -195,7 +196,7 @@ func TestARestoredClusterKeepsWhatItMoves(t *testing.T) {
 
 	nodes = run(restored...)
 	later := start(t, cfgs[3])
-	wait(t, "it refuses them, and they have heard what it tells", func() error {
+	poll.Eventually(t, time.Minute, "it refuses them, and they have heard what it tells", func() error {
 		for _, n := range nodes {
 			if !n.cluster.Stopped() || !n.cluster.Alive(later.self()) {
 				return errors.New("not yet")
@@ -206,7 +207,7 @@ func TestARestoredClusterKeepsWhatItMoves(t *testing.T) {
 	stop(append(nodes, later)...)
 	nodes = run(restored...)
 	ready(t, nodes...)
-	wait(t, "the change is begun", func() error {
+	poll.Eventually(t, time.Minute, "the change is begun", func() error {
 		if status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/update/n1?weight=5", nodes[0].Addr()), nil); status != 202 {
 			return fmt.Errorf("%d %s", status, b)
 		}
@@ -263,7 +264,7 @@ func TestTheSameChangeOfARestoredClusterLosesNothing(t *testing.T) {
 	}
 	change := func() {
 		t.Helper()
-		wait(t, "the change is begun", func() error {
+		poll.Eventually(t, time.Minute, "the change is begun", func() error {
 			if status, b := do(t, "POST", fmt.Sprintf("http://%s/cluster/update/n1?weight=5", nodes[0].Addr()), nil); status != 202 {
 				return fmt.Errorf("%d %s", status, b)
 			}
@@ -283,7 +284,7 @@ func TestTheSameChangeOfARestoredClusterLosesNothing(t *testing.T) {
 	}
 	ready(t, nodes...)
 	change()
-	wait(t, "the change is through", func() error { return through(nodes...) })
+	poll.Eventually(t, time.Minute, "the change is through", func() error { return through(nodes...) })
 	stop(nodes...)
 
 	for i := range backups {
@@ -293,7 +294,7 @@ func TestTheSameChangeOfARestoredClusterLosesNothing(t *testing.T) {
 	ready(t, nodes[:3]...)
 	change()
 	nodes[3] = start(t, cfgs[3])
-	wait(t, "it refuses them, and they have heard what it tells", func() error {
+	poll.Eventually(t, time.Minute, "it refuses them, and they have heard what it tells", func() error {
 		for _, n := range nodes[:3] {
 			if !n.cluster.Stopped() || !n.cluster.Alive(nodes[3].self()) {
 				return errors.New("not yet")

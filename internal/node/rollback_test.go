@@ -7,11 +7,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/proof/dircopy"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
@@ -78,7 +80,7 @@ func TestNothingComesBackOutOfACopy(t *testing.T) {
 			}
 			cfg.Data = backup
 			restored := start(t, cfg)
-			wait(t, "it does not serve", func() error {
+			poll.Eventually(t, time.Minute, "it does not serve", func() error {
 				if err := restored.cluster.Ready(); err == nil || !strings.Contains(err.Error(), cluster.RolledBack) {
 					return fmt.Errorf("ready: %w", err)
 				}
@@ -87,7 +89,7 @@ func TestNothingComesBackOutOfACopy(t *testing.T) {
 			c := settings(t, 1)[0]
 			c.Name, c.Partitions, c.Seeds = "n4", 64, []config.Seed{{Addr: cfg.Seeds[0].Addr}}
 			nodes[2] = start(t, c)
-			wait(t, "the new node has copied its part", func() error {
+			poll.Eventually(t, time.Minute, "the new node has copied its part", func() error {
 				if s := nodes[2].syncer.Transfers(); s.Total == 0 || s.Copied < s.Total {
 					return fmt.Errorf("%+v", s)
 				}
@@ -123,7 +125,7 @@ func reap(t *testing.T, nodes []*Node, k replica.Key) {
 	tombstone := []replica.Statement{{Key: k, Digest: got.Digest}}
 	round := nodes[0].store.Round(k.Partition) + 1
 	for _, n := range nodes {
-		wait(t, "the tombstone is confirmed", func() error {
+		poll.Eventually(t, time.Minute, "the tombstone is confirmed", func() error {
 			if ok, err := n.store.Confirm(t.Context(), k.Partition, true, tombstone); err != nil || !ok[0] {
 				return fmt.Errorf("%v: %w", ok, err)
 			}
@@ -178,7 +180,7 @@ func put(t *testing.T, n *Node, i int, value string) {
 func awaitTold(t *testing.T, nodes []*Node, of *Node) {
 	t.Helper()
 	frame := of.store.SyncedFrame()
-	wait(t, "the others know the last frame", func() error {
+	poll.Eventually(t, time.Minute, "the others know the last frame", func() error {
 		for _, n := range nodes {
 			b, err := n.dir.Load("frames")
 			if err != nil || b == nil {
@@ -261,7 +263,7 @@ func TestACopyThatStaysOutConductsNoWrite(t *testing.T) {
 	cfg.Data = backup
 	owner = start(t, cfg)
 	awaitRolledBack(t, owner)
-	wait(t, "it is alive", func() error {
+	poll.Eventually(t, time.Minute, "it is alive", func() error {
 		if !from.cluster.Alive(owner.self()) {
 			return errors.New("it is not")
 		}
@@ -296,7 +298,7 @@ func TestACopyDoesNotGoOnWithAReapRound(t *testing.T) {
 // awaitRolledBack waits until a node says that it stays out of service.
 func awaitRolledBack(t *testing.T, n *Node) {
 	t.Helper()
-	wait(t, "it stays out of service", func() error {
+	poll.Eventually(t, time.Minute, "it stays out of service", func() error {
 		err := n.view().Ready()
 		if err == nil {
 			t.Fatalf("%s serves", n.cfg.Name)
@@ -401,7 +403,7 @@ func TestACopyThatIsPutBackTwiceStopsNobodyElse(t *testing.T) {
 	}
 	ready(t, nodes...)
 	put(t, nodes[0], 2, "later")
-	wait(t, "the members know each other", func() error {
+	poll.Eventually(t, time.Minute, "the members know each other", func() error {
 		return errors.Join(nodes[0].cluster.KnownToAll(), nodes[1].cluster.KnownToAll())
 	})
 
@@ -444,7 +446,7 @@ func TestACopyFromBeforeTheOthersJoinedStaysOut(t *testing.T) {
 	for _, c := range cfgs[1:] {
 		nodes = append(nodes, start(t, c))
 		ready(t, nodes...)
-		wait(t, "the join is through", func() error {
+		poll.Eventually(t, time.Minute, "the join is through", func() error {
 			for _, n := range nodes {
 				if e := n.cluster.Epochs(); e == nil || e.Changing() || len(e.Newest().Members()) != len(nodes) {
 					return fmt.Errorf("%s: epochs %v", n.cfg.Name, n.cluster.Progress().Live)
@@ -461,7 +463,7 @@ func TestACopyFromBeforeTheOthersJoinedStaysOut(t *testing.T) {
 	cfg.Data = backup
 	for range 2 {
 		restored := start(t, cfg)
-		wait(t, "the others have refused it", func() error {
+		poll.Eventually(t, time.Minute, "the others have refused it", func() error {
 			if !restored.cluster.Stopped() {
 				return fmt.Errorf("epochs %v", restored.cluster.Progress().Live)
 			}
@@ -492,7 +494,7 @@ func TestACopyFromBeforeChangesWithoutWritesStaysOut(t *testing.T) {
 				if status, b := do(t, "POST", url, nil); status != 202 {
 					t.Fatalf("weight %d: %d %s", weight, status, b)
 				}
-				wait(t, "the change is through", func() error {
+				poll.Eventually(t, time.Minute, "the change is through", func() error {
 					for _, n := range nodes {
 						e := n.cluster.Epochs()
 						if m, _ := e.Newest().Layout().Member(nodes[0].self()); e.Changing() || m.Weight != weight {
@@ -543,7 +545,7 @@ func TestANodeThatWasLeftBehindAcknowledgesNoWriteAfterARestart(t *testing.T) {
 	}
 	saveState(t, cfgs[2], "behind", []byte("left behind: others went on without this node"))
 	nodes[2] = start(t, cfgs[2])
-	wait(t, "n3 is alive, and has met the others", func() error {
+	poll.Eventually(t, time.Minute, "n3 is alive, and has met the others", func() error {
 		if !nodes[0].cluster.Alive(nodes[2].self()) || !nodes[2].gate.Opened() {
 			return fmt.Errorf("not yet: %w", nodes[2].cluster.Ready())
 		}

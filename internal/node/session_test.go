@@ -5,7 +5,9 @@ import (
 	"math"
 	"net/http"
 	"testing"
+	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
@@ -53,15 +55,13 @@ func TestAFreshReadOfASessionCostsNoMessage(t *testing.T) {
 // What all primaries hold needs no name, so a session that reads many old keys stays as it was.
 func TestASessionReadsManyOldKeys(t *testing.T) {
 	tier.Heavy(t)
-	if testing.Short() {
-		t.Skip("4,000 requests one after another; for the race detector, which runs with -short, the other tests of sessions do the same")
-	}
+	tier.SkipRace(t, "4,000 requests, one after another")
 	const keys = 2000
 	c := startCounted(t, 4)
 	for i := range keys {
 		c.want("PUT", c.url(i%4, fmt.Sprintf("/kv/b/k%d?w=3", i)), []byte("v"), 204)
 	}
-	wait(t, "each node has compared itself with all others", func() error { return c.knowEverywhere(keys) })
+	poll.Eventually(t, time.Minute, "each node has compared itself with all others", func() error { return c.knowEverywhere(keys) })
 	session := "new"
 	for i := range keys {
 		h := c.inSession("GET", c.url(i/4%4, fmt.Sprintf("/kv/b/k%d?r=1", i)), session)

@@ -1,9 +1,9 @@
 package node
 
 import (
-	"errors"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
@@ -17,6 +17,7 @@ func (n *Node) joinStrong(now func() time.Time) {
 	n.strong = strong.New(strong.Deps{
 		Self: n.self(), Local: voter{local{n.store, n.gate}, n.cfg.Durability != config.DurabilityOS}, Peers: n.peers, View: n.cluster,
 		Log: n.log, Now: now, Registry: n.registry,
+		Outdated: func() bool { return len(n.cluster.Outdated(cluster.CapClockBallots)) > 0 },
 	})
 	n.onStop(n.strong.Close)
 	for endpoint, h := range n.strong.Handlers() {
@@ -50,7 +51,7 @@ func (v voter) Recent(k replica.Key, known vclock.Digest) (strong.Copy, bool) {
 // Merge implements strong.Local.
 func (v voter) Merge(k replica.Key, o vclock.Object, how replica.MergeOptions, left time.Duration, done func(strong.Copy, error)) {
 	if err := v.local.gate.Writable(); err != nil {
-		done(strong.Copy{}, peer.WithCode(strong.CodeCorrupt, err))
+		done(strong.Copy{}, peer.WithCode(peer.CodeCorrupt, err))
 		return
 	}
 	mark := v.local.mark(k)
@@ -71,18 +72,4 @@ func (v voter) copyOf(k replica.Key, s storage.Stored, before replica.Mark) stro
 		Object: s.Record.Object, Digest: s.Digest, Round: s.Round,
 		Damaged: s.Incomplete || mark&replica.MarkDamaged != 0, Filling: mark&replica.MarkFilling != 0, Unsynced: s.Unsettled || !v.fsyncs,
 	}
-}
-
-// voteError gives a code to the errors after which nothing was stored.
-func voteError(err error) error {
-	switch {
-	case err == nil, errors.Is(err, storage.ErrCommit):
-	case errors.Is(err, storage.ErrFull):
-		return peer.WithCode(strong.CodeFull, err)
-	case errors.Is(err, storage.ErrOverloaded):
-		return peer.WithCode(strong.CodeOverloaded, err)
-	case errors.Is(err, storage.ErrCorrupt):
-		return peer.WithCode(strong.CodeCorrupt, err)
-	}
-	return err
 }

@@ -2,11 +2,13 @@ package node
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
@@ -26,12 +28,16 @@ func TestRemovingAStrongMajorityNeedsAConfirmation(t *testing.T) {
 		t.Fatal(err)
 	}
 	var plan client.Plan
-	for deadline := time.Now().Add(time.Minute); plan.Epoch == 0; <-time.After(20 * time.Millisecond) {
+	poll.Eventually(t, time.Minute, "n3 can be removed", func() error {
 		r := askNode(t, nodes[0], "GET /cluster/plan?action=remove&node=n3", "")
-		if err := json.Unmarshal([]byte(r.body), &plan); err != nil || time.Now().After(deadline) {
+		if err := json.Unmarshal([]byte(r.body), &plan); err != nil {
 			t.Fatal(r.body)
 		}
-	}
+		if plan.Epoch == 0 {
+			return errors.New(r.body)
+		}
+		return nil
+	})
 	confirmation := fmt.Sprint("at_risk=", len(plan.AtRisk))
 	askNode(t, nodes[0], "POST /cluster/remove/n3", "").is(t, 409, "strong bucket s", confirmation)
 	askNode(t, nodes[0], "POST /cluster/remove/n3?at_risk=0", "").is(t, 409)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -183,6 +184,7 @@ func strongRefusals(t *testing.T, nodes []*Node) {
 		"PUT /kv/s/k?w=2", "PUT /kv/s/k?dw=0", "PUT /kv/s/k?pw=1", "DELETE /kv/s/k?r=2", "PUT /kv/s/k?sloppy=true", "GET /kv/s/k?r=1",
 		"GET /kv/s/k?pr=2", "GET /kv/s/k?max_staleness=1s", "GET /kv/s?r=1", "GET /kv/s/k?consistency=weak", "PUT /kv/s/k?since=0",
 		"POST /kv/s/k?add=1&min=2&max=1", "POST /kv/s/k?add=1&min=x", "POST /kv/s/k?add=1.5", "POST /kv/s/k?min=0", "POST /kv/s/k", "PATCH /kv/s/k",
+		"PUT /kv/s/k?w=each", "PUT /kv/s/k?w=all", "PUT /kv/s/k?w=quorum&pw=quorum", "GET /kv/s?r=one",
 	} {
 		askNode(t, n, request, "").is(t, 400)
 	}
@@ -191,6 +193,13 @@ func strongRefusals(t *testing.T, nodes []*Node) {
 	askNode(t, n, "GET /kv/s/k?sloppy=false", "").is(t, 404)
 	for _, request := range []string{"PUT /kv/z/k?consistency=strong", "GET /kv/z/k?consistency=strong", "GET /kv/z?consistency=strong"} {
 		askNode(t, n, request, "").is(t, 409, "not-strong")
+	}
+	for _, word := range []string{"quorum", "local", "Local"} {
+		askNode(t, n, "PUT /kv/s/w?w="+word, "1").is(t, 204)
+		askNode(t, n, "POST /kv/s/w?add=1&w="+word+"&r="+word, "").is(t, 200, "2")
+		askNode(t, n, "GET /kv/s/w?r="+word, "").is(t, 200, "2")
+		askNode(t, n, "GET /kv/s?prefix=w&r="+word, "").is(t, 200, `"keys":["w"]`)
+		askNode(t, n, "DELETE /kv/s/w?w="+word+"&r="+word, "").is(t, 204)
 	}
 	askNode(t, n, "PUT /kv/s/k", "text").is(t, 204)
 	askNode(t, n, "POST /kv/s/k?add=1", "").is(t, 409, "wrong-type")
@@ -227,7 +236,7 @@ func strongAgainstPlain(t *testing.T, nodes []*Node) {
 	_, put := c.Put(t.Context(), coordinator.PutRequest{Bucket: "s", Key: "p", W: 2, Write: vclock.Write{Value: []byte("late"), LastWriteWins: true}})
 	_, get := c.Get(t.Context(), coordinator.GetRequest{Bucket: "s", Key: "p", R: 2})
 	for _, err := range []error{put, get} {
-		if q, ok := errors.AsType[*coordinator.QuorumError](err); !ok || q.Kind != coordinator.NotReady {
+		if q, ok := errors.AsType[*peer.QuorumError](err); !ok || q.Cause != peer.CauseNotReady {
 			t.Errorf("a plain request: %v", err)
 		}
 	}

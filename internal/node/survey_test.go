@@ -6,32 +6,29 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/survey"
 )
 
 // awaitSurvey takes surveys until one counts so many partitions, and the members hold so many keys together.
-func awaitSurvey(t *testing.T, n *Node, partitions int, keys int64) *survey.Replication {
+func awaitSurvey(t *testing.T, n *Node, partitions int, keys int64) (r *survey.Replication) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	for {
+	poll.Eventually(t, 3*time.Minute, fmt.Sprintf("%d keys and %d partitions", keys, partitions), func() error {
 		result, held := n.surveyor.Take(ctx), int64(0)
 		for _, m := range result.Members {
 			if m.Contents != nil {
 				held += m.Contents.Keys
 			}
 		}
-		r := result.Replication
-		if r != nil && *r.UnderReplicated == partitions && (keys < 0 || held == keys) {
-			return r
+		if r = result.Replication; r == nil || *r.UnderReplicated != partitions || keys >= 0 && held != keys {
+			return fmt.Errorf("%d keys and %+v", held, r)
 		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatalf("%d keys and %+v; want %d keys and %d partitions", held, r, keys, partitions)
-		}
-	}
+		return nil
+	})
+	return r
 }
 
 // A member misses writes, and comes back. The number is 0 only when all copies are there.

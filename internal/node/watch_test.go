@@ -12,6 +12,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/server"
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
@@ -25,11 +26,12 @@ func threeNodes(t *testing.T) (nodes []*Node) {
 
 func awaitWaiters(t *testing.T, n *Node, want int) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); n.watch.Load().Waiters() != want; <-time.After(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%d waiters, want %d", n.watch.Load().Waiters(), want)
+	poll.Eventually(t, time.Minute, fmt.Sprint(want, " waiters"), func() error {
+		if got := n.watch.Load().Waiters(); got != want {
+			return fmt.Errorf("there are %d", got)
 		}
-	}
+		return nil
+	})
 }
 
 // counterValue returns the value of a counter without labels.
@@ -117,7 +119,7 @@ func TestWaitInEveryKindOfBucket(t *testing.T) {
 func TestWaitersHoldUpNoOtherRequest(t *testing.T) {
 	tier.Heavy(t)
 	waiters := 5000
-	if testing.Short() { // with the race detector, the repeated reads of so many would overload the nodes
+	if tier.Race { // with the race detector, the repeated reads of so many would overload the nodes
 		waiters = 200
 	}
 	if server.MaxConns() < 2*waiters {

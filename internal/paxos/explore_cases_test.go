@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 func proposes(runs int, counters uint64) slot { return slot{runs: runs, counters: counters} }
@@ -29,7 +31,7 @@ var (
 func scenarios() []scenario {
 	all := []scenario{twoOnce, announced, storing, fiveOnce, twoRounds, restarted, refusing, learning, threeOnce, withReader}
 	switch {
-	case testing.Short():
+	case tier.Race:
 		return all[:4]
 	case os.Getenv("DUNLIN_EXPLORE") == "long":
 		return append(all,

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/anishathalye/porcupine"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // chainModel is what the register promises: a list of layouts that only grows. A proposal for the next epoch appends
@@ -39,7 +41,7 @@ func linearizable(history []operation) bool {
 
 func TestChainOfEpochsIsLinearizable(t *testing.T) {
 	seeds := uint64(300)
-	if testing.Short() {
+	if tier.Race {
 		seeds = 40
 	}
 	var won, lost, found, nothing, unknown, epochs int

@@ -18,7 +18,7 @@ const (
 	Refused
 	// Unreachable: too few acceptors are left that may answer this round. Otherwise like Refused.
 	Unreachable
-	// Empty, of Learn only: when the first request was sent, nothing had been decided.
+	// Empty, only for a proposer without a value, which tests use as an observer: when the first request was sent, nothing had been decided.
 	Empty
 	// Decided: the epoch has its value, for ever.
 	Decided
@@ -91,13 +91,6 @@ func New(epoch uint64, run [16]byte, acceptors [][16]byte, value []byte, counter
 		return nil, invalid("value of %d bytes, want 1 to %d", len(value), MaxValue)
 	}
 	return start(epoch, run, acceptors, value, counter)
-}
-
-// Learn starts a read of an epoch: a proposer without a value of its own. It ends with Empty if a majority has accepted
-// nothing, and otherwise finishes what another began, since nobody can tell whether that was decided. It disturbs a
-// proposal that is under way as much as another proposal does.
-func Learn(epoch uint64, run [16]byte, acceptors [][16]byte, counter uint64) (*Proposer, error) {
-	return start(epoch, run, acceptors, nil, counter)
 }
 
 func start(epoch uint64, run [16]byte, acceptors [][16]byte, own []byte, counter uint64) (*Proposer, error) {

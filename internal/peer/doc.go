@@ -4,6 +4,7 @@
 //   - Detector, one for a node, which knows the peers that do not answer.
 //   - Client, one for a protocol, which calls other nodes and learns from the outcomes which ones are down, slow or full.
 //   - Fence, which checks the epoch of a request against the epochs of this node.
+//   - QuorumError, the failure of a client's request, with its cause and each replica's outcome.
 //   - Trace, which records the steps of one request for its client.
 //
 // The package knows no endpoint, no message and no transport. A suspicion affects only which nodes are asked. It never

@@ -12,6 +12,13 @@ type Code uint16
 // of what it names. The handler acknowledged nothing.
 const CodeEpoch Code = 1
 
+// The codes with which coordinator and strong report that a replica's store has refused a request. Nothing was stored.
+const (
+	CodeFull       Code = 2
+	CodeOverloaded Code = 3
+	CodeCorrupt    Code = 4
+)
+
 // CodeUnknownEndpoint comes from the transport of a node whose program lacks the endpoint. No handler ran.
 const CodeUnknownEndpoint Code = 0xff02
 

@@ -21,7 +21,9 @@ type Store interface {
 	// Candidates lists at most limit keys of partition p whose every sibling is a tombstone or expired at now by this
 	// node's clock, whose newest stamp is older than minAge, that are not under removal, and that keep no retired
 	// write id which may still be needed to recognise a repeated request; or whose context is worth pruning.
-	Candidates(ctx context.Context, p, limit int, now time.Time, minAge time.Duration) ([]replica.Statement, error)
+	// It also returns the first round in which all of them may be removed: keys of strong buckets need one above their ballots.
+	// A call may continue where the last one ended. It returns no key only if the whole partition has none.
+	Candidates(ctx context.Context, p, limit int, now time.Time, minAge time.Duration) ([]replica.Statement, uint64, error)
 	// Confirm judges each statement. Of a primary: the record is exactly that, complete, the partition is not
 	// damaged, and every sibling is a tombstone or expired by this node's clock, or it can be pruned and its own actor
 	// would stay. Of another member: it holds no record of the key. Of both: it holds no hint for the key.
@@ -87,7 +89,8 @@ type Options struct {
 	MinAge time.Duration
 	// ScanEvery is the pause between two looks for candidates in a partition that had none. Default 5 min.
 	ScanEvery time.Duration
-	// PassEvery is the least pause between two rounds of a partition. Default 5 s.
+	// PassEvery is the least pause between two rounds of a partition. Default 5 s. With less, rounds could outrun the floor of
+	// ballots in package register.
 	PassEvery time.Duration
 	// EnterTries is how often a member is asked to enter a round before its keys are abandoned. Default 10.
 	EnterTries int

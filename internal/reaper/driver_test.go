@@ -39,11 +39,11 @@ func newFake() *fake {
 	return &fake{ring: theRing, files: map[string][]byte{}, calls: map[string]int{}, down: map[ring.NodeID]bool{}, unsure: map[replica.Key]bool{}, marks: map[replica.Key]uint64{}}
 }
 
-func (f *fake) Candidates(_ context.Context, _, limit int, _ time.Time, _ time.Duration) ([]replica.Statement, error) {
+func (f *fake) Candidates(_ context.Context, _, limit int, _ time.Time, _ time.Duration) ([]replica.Statement, uint64, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.scans++
-	return f.candidates[:min(limit, len(f.candidates))], nil
+	return f.candidates[:min(limit, len(f.candidates))], 0, nil
 }
 
 func (f *fake) Confirm(_ context.Context, _ int, _ bool, ks []replica.Statement) ([]bool, error) {

@@ -98,11 +98,13 @@ func (r *Reaper) load() error {
 		}
 		t, err := decodeIntent(b)
 		if err != nil {
-			r.deps.Log.Error("reaper: an open round cannot be read and is forgotten", "op", "load", "slot", i, "err", err)
+			r.deps.Log.Error("the file of a reap round is damaged, so its tombstones are reaped later; check the disk",
+				"op", "load", "slot", i, "err", err)
 			continue
 		}
 		if r.open[t.partition] != nil {
-			r.deps.Log.Error("reaper: two open rounds of one partition, one is forgotten", "op", "load", "partition", t.partition)
+			r.deps.Log.Error("a partition has two open reap rounds, so the tombstones of one are reaped later; no action is needed",
+				"op", "load", "partition", t.partition)
 			continue
 		}
 		r.adopt(&openRound{intent: t, slot: i})

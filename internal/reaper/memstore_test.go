@@ -174,7 +174,7 @@ func (s *memStore) judge(primary bool, x replica.Statement) bool {
 	return !o.IsZero() && digest(k, o) == x.Digest && (dead(o, s.w.clock(s.node)) || s.prunes(s.mem.recs[k]))
 }
 
-func (s *memStore) Candidates(_ context.Context, _, limit int, now time.Time, minAge time.Duration) (out []replica.Statement, _ error) {
+func (s *memStore) Candidates(_ context.Context, _, limit int, now time.Time, minAge time.Duration) (out []replica.Statement, _ uint64, _ error) {
 	for k := range nKeys {
 		o := s.mem.recs[k].Object
 		if o.IsZero() || s.mem.marks[k] != 0 || !dead(o, s.w.clock(s.node)) && !s.prunes(s.mem.recs[k]) || len(out) == limit {
@@ -188,7 +188,7 @@ func (s *memStore) Candidates(_ context.Context, _, limit int, now time.Time, mi
 			out = append(out, replica.Statement{Key: keys[k], Digest: digest(k, o)})
 		}
 	}
-	return out, nil
+	return out, 0, nil
 }
 
 func (s *memStore) Confirm(_ context.Context, _ int, primary bool, ks []replica.Statement) ([]bool, error) {
@@ -293,7 +293,7 @@ func slotIndex(name string) int { return int(name[len(name)-1] - '0') }
 // steps is a node's storage as its reaper sees it: between any two steps other things happen, or the node dies.
 type steps struct{ *memStore }
 
-func (s steps) Candidates(ctx context.Context, p, limit int, now time.Time, minAge time.Duration) ([]replica.Statement, error) {
+func (s steps) Candidates(ctx context.Context, p, limit int, now time.Time, minAge time.Duration) ([]replica.Statement, uint64, error) {
 	s.w.between(s.node, true)
 	defer s.w.between(s.node, true)
 	return s.memStore.Candidates(ctx, p, limit, now, minAge)

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 var errBack = errors.New("came back")
@@ -207,7 +209,7 @@ func schedules(from, n int, ru rules) (reaped, pruned int64, seed uint64, err er
 
 func TestModelKeepsDeletedKeysDeletedAndWritesWritten(t *testing.T) {
 	n := 5_000
-	if testing.Short() {
+	if tier.Race {
 		n = 300
 	}
 	reaped, pruned, seed, err := schedules(1, n, rules{})
@@ -224,9 +226,7 @@ func TestModelKeepsDeletedKeysDeletedAndWritesWritten(t *testing.T) {
 }
 
 func TestModelFindsTheHarmOfEachMissingRule(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it plays thousands of schedules until it finds something: not with -short")
-	}
+	tier.SkipRace(t, "it plays thousands of schedules")
 	// from is where the search begins: some harm is rare, and to look for it from 1 on takes a minute.
 	for name, c := range map[string]struct {
 		rules

@@ -166,7 +166,8 @@ func (r *Reaper) takeMarksOff(s *schedule) {
 	s.marked = time.Time{}
 	if err := r.unmarkAll(r.ctx, rg); err != nil {
 		s.marked = time.Now().Add(maxRetry)
-		r.deps.Log.Warn("reaper: marks of earlier rounds stay for now", "op", "unmark", "err", err)
+		r.deps.Log.Warn("cannot clear the marks of earlier reap rounds, so their tombstones stay for now; check the disk",
+			"op", "unmark", "err", err)
 	}
 }
 

@@ -10,9 +10,16 @@ import (
 
 const maxContentType = 1 << 10
 
-// Encode appends the request to e.
+// opFields is the number of a request's fields without KeepExpiry.
+const opFields = 7
+
+// Encode appends the request to e. KeepExpiry is written only if it is set, since release 0.3 refuses a request with that field.
 func (o *Op) Encode(e *wire.Encoder) {
-	e.Array(7)
+	if o.KeepExpiry {
+		e.Array(opFields + 1)
+	} else {
+		e.Array(opFields)
+	}
 	o.encodeChange(e)
 	e.Int(int64(o.TTL))
 	e.Int(o.Expiry)
@@ -20,6 +27,9 @@ func (o *Op) Encode(e *wire.Encoder) {
 	e.Raw(o.ID.Request[:])
 	e.Bool(o.Retry)
 	e.Uint(o.Since)
+	if o.KeepExpiry {
+		e.Bool(true)
+	}
 }
 
 // encodeChange appends the fields that all attempts of a write share. Notes store its hash, so the form must not change.
@@ -37,7 +47,10 @@ func (o *Op) encodeChange(e *wire.Encoder) {
 
 // DecodeOp reads a request. Its value aliases the decoder's input. Errors stick to d.
 func DecodeOp(d *wire.Decoder) (o Op) {
-	d.ArrayOf(7)
+	fields := d.Array(opFields + 1)
+	if fields < opFields {
+		d.Fail("a request lacks fields")
+	}
 	d.ArrayOf(8)
 	o.Kind, o.Value, o.ContentType, o.Delta = Kind(d.Count(int(Add))), d.Raw(maxValue), d.String(maxContentType), d.Int()
 	o.Min, o.Max, o.Match, o.NoneMatch = decodeBound(d), decodeBound(d), decodeVersions(d), decodeVersions(d)
@@ -45,6 +58,7 @@ func DecodeOp(d *wire.Decoder) (o Op) {
 	d.Fixed(o.ID.Key[:])
 	d.Fixed(o.ID.Request[:])
 	o.Retry, o.Since = d.Bool(), d.Uint()
+	o.KeepExpiry = fields > opFields && d.Bool()
 	return o
 }
 

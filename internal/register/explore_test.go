@@ -67,10 +67,11 @@ type run struct {
 	now       time.Duration
 	history   checker.History
 	reaps     int
+	pace      int64 // how fast the floor of ballots rises: 0, or enough to cross reap rounds
 }
 
-func explore(scripts [][]request, skews [3]time.Duration, choose func(n int) int) []checker.Violation {
-	r := &run{now: time.Hour}
+func explore(scripts [][]request, skews [3]time.Duration, pace int64, choose func(n int) int) []checker.Violation {
+	r := &run{now: time.Hour, pace: pace}
 	r.history.Options.Skew = slices.Max(skews[:]) - slices.Min(skews[:])
 	for i := range r.primaries {
 		r.primaries[i].skew = skews[i]
@@ -128,6 +129,9 @@ func (r *run) steps() (steps []func()) {
 func (r *run) reap() {
 	r.reaps++
 	o, round := r.primaries[0].object, r.primaries[0].round+1
+	if r.pace != 0 {
+		round = max(round, ReapRound(o.Context))
+	}
 	gone := Reapable(o.Context, round) && !slices.ContainsFunc(o.Siblings, func(s vclock.Sibling) bool { return !s.Deleted || s.ID.Client }) &&
 		o.Equal(r.primaries[1].object) && o.Equal(r.primaries[2].object)
 	for i := range r.primaries {
@@ -182,6 +186,7 @@ func (r *run) prepare(c *client) {
 		return
 	}
 	c.last = 0
+	c.proposer.ObserveClock(firstClock + (r.clock(c.id)-time.Hour.Milliseconds())*r.pace)
 	ballot, o := c.proposer.Prepare()
 	r.send(c, Preparing, ballot, o)
 }
@@ -300,7 +305,7 @@ func everyRun(t *testing.T, faults int) {
 		search = func(prefix []int, faults int) {
 			var widths []int
 			runs++
-			violations := explore(scripts, [3]time.Duration{0, -5 * tick, 3 * tick}, func(n int) int {
+			violations := explore(scripts, [3]time.Duration{0, -5 * tick, 3 * tick}, 0, func(n int) int {
 				if widths = append(widths, n); len(widths) <= len(prefix) {
 					return prefix[len(widths)-1]
 				}
@@ -335,7 +340,7 @@ func TestRandomRuns(t *testing.T) {
 			scripts[i%3] = append(scripts[i%3], q)
 		}
 		skew, calm := func() time.Duration { return time.Duration(rnd.IntN(40)) * tick }, 1+rnd.IntN(4)
-		violations := explore(scripts, [3]time.Duration{skew(), skew(), skew()}, func(n int) int {
+		violations := explore(scripts, [3]time.Duration{skew(), skew(), skew()}, int64(seed%2)*1000, func(n int) int {
 			if rnd.IntN(calm+1) > 0 {
 				n = min(n, 3)
 			}

@@ -37,6 +37,8 @@ type Op struct {
 	TTL time.Duration
 	// Expiry is an end in Unix milliseconds, as in a backup. 0: never.
 	Expiry int64
+	// KeepExpiry: a value that expires passes its expiry on to the new one. TTL and Expiry apply otherwise.
+	KeepExpiry bool
 
 	Delta    int64  // of Add
 	Min, Max *int64 // bounds of Add's result; nil: none

@@ -12,6 +12,7 @@ type Proposer struct {
 
 	promise uint64 // the highest that it has seen or sent
 	round   uint64 // the latest reap round of a store
+	floor   uint64 // the lowest promise by the clock
 	sent    []sent // oldest first
 }
 
@@ -36,9 +37,19 @@ func (p *Proposer) Observe(promise, round uint64) {
 	p.promise, p.round = max(p.promise, promise), max(p.round, round)
 }
 
+// ObserveClock takes note of a clock, in Unix milliseconds. It is a lower bound for the next prepare.
+func (p *Proposer) ObserveClock(now int64) { p.floor = max(p.floor, floorAt(now)) }
+
+// Behind takes note of the clocks that a prepare has found. It reports whether the prepare's ballot is far below their floor, as when
+// the coordinator's clock is slow. The coordinator must then prepare again.
+func (p *Proposer) Behind(ballot uint64, f Found) bool {
+	p.ObserveClock(f.clocks.Latest)
+	return ballot < floorAt(f.clocks.Latest-maxOwnSkew)
+}
+
 // Prepare chooses a new ballot, and returns the object that the primaries merge.
 func (p *Proposer) Prepare() (ballot uint64, o vclock.Object) {
-	p.promise = max(p.promise-p.promise%block+block, p.round<<countBits)
+	p.promise = max(p.promise-p.promise%block+block, p.round<<countBits, p.floor)
 	return p.promise, promiseOf(p.promise)
 }
 

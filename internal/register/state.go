@@ -116,10 +116,14 @@ func (s *state) apply(op *Op, ballot uint64, c Clocks) (a Answer, changed bool) 
 	if !s.found {
 		s.fence = ballot
 	}
-	s.found, s.value, s.contentType, s.version, s.modified, s.expiry = true, value, contentType, ballot, c.Latest, op.Expiry
-	if op.TTL > 0 {
+	switch {
+	case op.KeepExpiry && s.found && s.expiry != 0:
+	case op.TTL > 0:
 		s.expiry = c.Latest + (op.TTL - 1).Milliseconds() + 1 // rounded up
+	default:
+		s.expiry = op.Expiry
 	}
+	s.found, s.value, s.contentType, s.version, s.modified = true, value, contentType, ballot, c.Latest
 	a = s.answer(Done)
 	a.Number = sum
 	return a, true

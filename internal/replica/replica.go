@@ -3,7 +3,6 @@
 package replica
 
 import (
-	"errors"
 	"time"
 
 	"github.com/dunlindb/dunlin/ring"
@@ -73,7 +72,21 @@ type MergeOptions struct {
 	Cold bool
 	// Room says how full the disk may be.
 	Room Room
+	// Fill is set if anti-entropy brings the object to a node that is being filled.
+	Fill Fill
 }
+
+// Fill says what a merge means for the log of a bucket's changes.
+type Fill uint8
+
+const (
+	// FillNone is for an ordinary merge. It gets an entry if it changes the siblings.
+	FillNone Fill = iota
+	// FillFirst is for the first copy of a partition. A key without a record gets no entry; any other gets one.
+	FillFirst
+	// FillLater is for a later difference from a peer. The key gets an entry, even if the merge changes nothing.
+	FillLater
+)
 
 // Room says from which point a filling disk refuses a value. A tombstone is taken as long as anything is.
 type Room uint8
@@ -86,10 +99,6 @@ const (
 	// RoomOfTombstone is for a value without which the key could not be read.
 	RoomOfTombstone
 )
-
-// ErrStaleRound is wrapped by the error of a replica that is in a later reap round than what it was given. Certainly nothing was stored.
-// The sender of an object reads its own replica again.
-var ErrStaleRound = errors.New("stale reap round")
 
 // Mark says what is wrong with a node's copy of a partition. Marks can be set together.
 type Mark uint8

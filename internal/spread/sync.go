@@ -68,9 +68,9 @@ func (t *Table[R]) bytesFor(peer ring.NodeID, r R) []byte {
 	return r.Bytes()
 }
 
-// push sends r to every live member and returns those that did not confirm, sorted. If Members is given, the members that are down
+// push sends r to every live member and returns those that did not confirm, sorted. If members is given, the members that are down
 // are among them.
-func (t *Table[R]) push(ctx context.Context, r R) []ring.NodeID {
+func (t *Table[R]) push(ctx context.Context, r R, members func() []ring.NodeID) []ring.NodeID {
 	ctx, cancel := context.WithTimeout(ctx, pushTimeout)
 	defer cancel()
 	live := t.deps.Alive()
@@ -78,10 +78,10 @@ func (t *Table[R]) push(ctx context.Context, r R) []ring.NodeID {
 		_, err := t.deps.Peers.Call(ctx, id, t.kind.Endpoints+endpointPut, t.bytesFor(id, r))
 		return err
 	})
-	if t.deps.Members == nil {
+	if members == nil {
 		return missing
 	}
-	for _, id := range t.deps.Members() {
+	for _, id := range members() {
 		if !slices.Contains(live, id) {
 			missing = append(missing, id)
 		}
@@ -115,12 +115,20 @@ func (t *Table[R]) Each(ctx context.Context, peers []ring.NodeID, ask func(conte
 
 // Sync takes in what the live peers hold, from as many as answer, and returns their number. A node does this once
 // before it serves, to miss nothing that was changed while it was down. ctx bounds it.
-func (t *Table[R]) Sync(ctx context.Context) int { return t.SyncFrom(ctx, t.deps.Alive()) }
+func (t *Table[R]) Sync(ctx context.Context) int { return t.pullAll(ctx, t.deps.Alive()) }
 
-// SyncFrom is Sync with some peers, for a node that is no member yet.
+// SyncFrom is Sync with some peers, for a node that is no member yet. It returns 0 unless all records are on the disk, because the
+// node would start without the others after a crash.
 func (t *Table[R]) SyncFrom(ctx context.Context, peers []ring.NodeID) int {
-	failed := t.Each(ctx, peers, t.pull)
-	return len(peers) - len(failed)
+	heard := t.pullAll(ctx, peers)
+	if !t.saveAgain() {
+		return 0
+	}
+	return heard
+}
+
+func (t *Table[R]) pullAll(ctx context.Context, peers []ring.NodeID) int {
+	return len(peers) - len(t.Each(ctx, peers, t.pull))
 }
 
 // pull takes in what one peer holds and this node does not know.
@@ -186,7 +194,8 @@ func (t *Table[R]) HandOver(ctx context.Context, to ring.NodeID) (digest [16]byt
 	}
 	for _, name := range slices.Sorted(maps.Keys(left)) {
 		if _, err := t.Call(ctx, to, t.kind.Endpoints+endpointPut, t.bytesFor(to, left[name])); err != nil {
-			t.deps.Log.Warn(t.kind.What+" not handed over", "name", name, "peer", to, "err", err)
+			t.deps.Log.Warn("cannot hand over "+t.kind.What+" to a peer, so it may lack a change; check that peer",
+				"name", name, "peer", to, "err", err)
 			if _, err := t.Call(ctx, to, t.kind.Endpoints+endpointDigest, nil); err != nil {
 				return own.digest, err // it does not answer at all
 			}
@@ -237,7 +246,8 @@ func (t *Table[R]) pullLoop(ctx context.Context) {
 			// Spread, so that nodes started together do not ask together.
 			wait = pullEvery*3/4 + rand.N(pullEvery/2)
 		case ctx.Err() == nil && tried == pullEvery: // not of the first moments, when peers are just coming up
-			t.deps.Log.Warn(t.kind.What+" not pulled", "peer", from, "err", err)
+			t.deps.Log.Warn("cannot fetch "+t.kind.What+" from a peer, so this node may lack a change; if this repeats, check that peer",
+				"peer", from, "err", err)
 		}
 	}
 }

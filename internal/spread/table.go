@@ -83,6 +83,10 @@ type Kind[R any] struct {
 	// For returns what a peer with an older program can read of a record. It has the same version, and Merge prefers the whole record,
 	// whose Identity is another. Nil: all can read all.
 	For func(peer ring.NodeID, r R) R
+	// Downgrade returns what the previous release can read of a record, with the same rules as For. Only that part is stored under
+	// Stored, so that a node can go back. A record with more is also stored whole, under StoredWhole. Nil: that release can read all.
+	Downgrade   func(R) R
+	StoredWhole string // must not begin with Stored
 	// Changed is called with all records before readers see them, and before New returns. Nil: nobody wants to know.
 	Changed func(map[string]R)
 }
@@ -115,21 +119,11 @@ func New[R Record](d Deps, k Kind[R]) (*Table[R], error) {
 	if d.Log == nil {
 		d.Log = slog.Default()
 	}
-	stored, err := d.Store.ListMeta(k.Stored)
-	if err != nil {
-		return nil, fmt.Errorf("reading the %s: %w", k.What, err)
-	}
-	records := make(map[string]R, len(stored))
-	for name, value := range stored {
-		r, err := k.Parse(value)
-		if err != nil {
-			// Peers hold it too; to refuse to start for it would help nobody.
-			d.Log.Error(k.What+" on disk are damaged, waiting for a peer's", "name", name, "err", err)
-			continue
-		}
-		records[r.Name()] = r
-	}
 	t := &Table[R]{deps: d, kind: k, changing: make(chan struct{}, 1), unsaved: map[string]bool{}}
+	records, err := t.load()
+	if err != nil {
+		return nil, err
+	}
 	t.show(records)
 	return t, nil
 }
@@ -160,13 +154,19 @@ const pushTimeout = 5 * time.Second
 // which is that of change or the store's, nothing was changed. The new record must know all that the old one did.
 func (t *Table[R]) Change(ctx context.Context, name string, change func(old R, known bool) (R, error)) (missing []ring.NodeID, err error) {
 	r, saved, err := t.change(name, change, false)
-	if err == nil {
-		err = saved
-	}
-	if err != nil {
+	if err = cmp.Or(err, saved); err != nil {
 		return nil, err
 	}
-	return t.push(ctx, r), nil
+	return t.push(ctx, r, t.deps.Members), nil
+}
+
+// ChangeLive is Change, but it never counts the members that are down as missing.
+func (t *Table[R]) ChangeLive(ctx context.Context, name string, change func(old R, known bool) (R, error)) ([]ring.NodeID, error) {
+	r, saved, err := t.change(name, change, false)
+	if err = cmp.Or(err, saved); err != nil {
+		return nil, err
+	}
+	return t.push(ctx, r, nil), nil
 }
 
 // Insist is Change for what must hold at once, whatever this node's disk says. If the disk refuses the record, this node is among the
@@ -176,8 +176,9 @@ func (t *Table[R]) Insist(ctx context.Context, name string, change func(old R, k
 	if err != nil {
 		return nil, err
 	}
-	if missing = t.push(ctx, r); saved != nil {
-		t.deps.Log.Error("a change holds, and is not on the disk", "err", saved)
+	if missing = t.push(ctx, r, t.deps.Members); saved != nil {
+		t.deps.Log.Error("a change of users holds, but this node cannot store it, and needs a peer to learn it again after a restart; "+
+			"check the disk", "err", saved)
 		missing = append(missing, t.deps.Self)
 	}
 	return missing, nil
@@ -198,30 +199,6 @@ func (t *Table[R]) change(name string, change func(old R, known bool) (R, error)
 		t.show(all)
 	}
 	return r, saved, nil
-}
-
-// save puts a record on the disk. changing is held.
-func (t *Table[R]) save(r R) error {
-	if err := t.deps.Store.PutMeta(t.kind.Stored+r.Name(), r.Bytes()); err != nil {
-		t.unsaved[r.Name()] = true
-		return fmt.Errorf("storing the %s of %s: %w", t.kind.What, r.Name(), err)
-	}
-	delete(t.unsaved, r.Name())
-	return nil
-}
-
-// saveAgain tries once more to put on the disk what it has refused.
-func (t *Table[R]) saveAgain() {
-	t.changing <- struct{}{}
-	defer func() { <-t.changing }()
-	for name := range t.unsaved {
-		r, known := t.All()[name]
-		if !known { // its first change was refused as a whole
-			delete(t.unsaved, name)
-		} else if t.save(r) != nil {
-			return
-		}
-	}
 }
 
 // merge takes in what a peer holds and this node does not know. After an error readers may see it, but not all of it is on the disk.

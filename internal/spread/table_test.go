@@ -12,8 +12,9 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/peernet"
+	"github.com/dunlindb/dunlin/internal/proof/testnet"
 	"github.com/dunlindb/dunlin/internal/spread"
-	"github.com/dunlindb/dunlin/internal/spread/testnet"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -107,6 +108,28 @@ func TestFullDisk(t *testing.T) {
 	})
 }
 
+// A new member that crashes right after it has joined must still know the records.
+func TestSyncFromCountsOnlyWhatIsStored(t *testing.T) {
+	w := testnet.New(2)
+	w.Disk(2).Data["note/n"] = note{"n", "x"}.Bytes()
+	joiner := start(t, w, 1)
+	start(t, w, 2)
+	old := []ring.NodeID{testnet.ID(2)}
+	w.Disk(1).Err = errors.New("disk full")
+	for try := range 2 { // at the second try, the digests are equal
+		if heard := joiner.SyncFrom(t.Context(), old); heard != 0 {
+			t.Errorf("try %d with a full disk counts %d peers", try, heard)
+		}
+	}
+	w.Disk(1).Err = nil
+	if heard := joiner.SyncFrom(t.Context(), old); heard != 1 {
+		t.Errorf("%d peers counted with room on the disk", heard)
+	}
+	if again := start(t, w, 1); again.All()["n"].text != "x" {
+		t.Errorf("after a restart: %v", again.All())
+	}
+}
+
 // A node that stops for good gives a peer what the peer does not know, and nothing else. What no peer takes does not hold it up.
 func TestHandOver(t *testing.T) {
 	w := testnet.New(2)
@@ -120,7 +143,7 @@ func TestHandOver(t *testing.T) {
 	put(2, "same", "x")
 	leaver, peer := start(t, w, 1), start(t, w, 2)
 	w.Cut(false, 1)
-	if _, err := leaver.HandOver(t.Context(), testnet.ID(2)); !errors.Is(err, testnet.ErrCut) {
+	if _, err := leaver.HandOver(t.Context(), testnet.ID(2)); !errors.Is(err, peernet.ErrBroken) {
 		t.Errorf("cut off: %v", err)
 	}
 	w.Heal()

@@ -68,3 +68,24 @@ func TestAWriteThatOnlyTablesHadIsNotMissed(t *testing.T) {
 		wantValueOrDoubt(t, s, k, "new")
 	}
 }
+
+// Without fsync, a start cannot tell a kill from a power cut that has taken frames which the tables have.
+func TestLogAfterAKillWithTablesAhead(t *testing.T) {
+	for _, durability := range []Durability{Fsync, OS} {
+		t.Run(durability.String(), func(t *testing.T) {
+			o := Options{Durability: durability}
+			s, d := openTest(t, t.TempDir(), o)
+			startLog(t, s)
+			at := logEnd(t, s)
+			put(t, s, logKey("1"), "v")
+			must(t, s.flush(t.Context()))
+			s, _ = openTest(t, killed(t, s, d), o)
+			startLog(t, s)
+			if durability == Fsync {
+				wantLog(t, s, at, "1")
+			} else {
+				wantRefusal(t, s, replica.LogScan{From: at}, replica.ErrLogRun)
+			}
+		})
+	}
+}

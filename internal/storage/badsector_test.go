@@ -18,6 +18,8 @@ type badSector struct {
 	at int64
 }
 
+func (f badSector) readNow([]byte, int64) error { return errNotNow }
+
 func (f badSector) ReadAt(b []byte, offset int64) (int, error) {
 	if from := f.at - f.at%sectors; offset < from+sectors && from < offset+int64(len(b)) {
 		return 0, &os.PathError{Op: "read", Path: f.Name(), Err: syscall.EIO}
@@ -104,6 +106,8 @@ type flakyFile struct {
 	err   error
 	times *atomic.Int32
 }
+
+func (f flakyFile) readNow([]byte, int64) error { return errors.ErrUnsupported } // so writes use ReadAt
 
 func (f flakyFile) ReadAt(b []byte, offset int64) (int, error) {
 	if len(b) < sectors && f.times.Add(-1) >= 0 {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/vclock"
@@ -119,9 +120,7 @@ func BenchmarkGet(b *testing.B) {
 
 // What a read may allocate; it does not depend on the machine.
 func TestAllocationsOfAGet(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the race detector, which runs with -short, allocates")
-	}
+	tier.SkipRace(t, "the detector allocates")
 	s, _ := openTest(t, t.TempDir(), Options{})
 	k := replica.Key{Partition: 1, Bucket: "bench", Key: "key"}
 	if _, _, err := s.Mint(t.Context(), k, vclock.Write{Value: make([]byte, 1024)}, nil); err != nil {

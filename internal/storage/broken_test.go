@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/vclock"
@@ -16,9 +17,7 @@ import (
 // When badger itself can no longer write, here because it cannot make files, the store refuses writes, goes on to read,
 // and can be closed. A later start has all that was acknowledged.
 func TestDiskThatMakesNoFiles(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes thousands of values, one after another")
-	}
+	tier.SkipRace(t, "it writes thousands of values, one after another")
 	path := t.TempDir()
 	s, d := openTest(t, path, Options{tune: smallMemTables})
 	data := filepath.Join(path, dataName)

@@ -87,7 +87,10 @@ func fillAnew(s *Store) index.Txn {
 // fillFrom fills the cache by a snapshot, as the count of all records does, and returns how many it took.
 func fillFrom(s *Store, before index.Txn) (kept int, err error) {
 	defer before.Discard()
-	c := s.newCensus(before, s.groups(), []byte{spaceObject})
+	c, err := s.newCensus(before, s.groups(), []byte{spaceObject})
+	if err != nil {
+		return 0, err
+	}
 	defer c.it.Close()
 	c.fills = true
 	_, err = c.count(context.Background(), []byte{spaceObject}, -1)

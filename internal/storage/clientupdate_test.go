@@ -143,7 +143,7 @@ func TestATypedRecordWithAnExpiringSiblingIsNotPruned(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	found, err := s.Candidates(t.Context(), 1, 0, time.Now(), time.Minute)
+	found, _, err := s.Candidates(t.Context(), 1, 0, time.Now(), time.Minute)
 	if got := fmt.Sprint(names(found)); err != nil || got != "[lasting]" {
 		t.Errorf("candidates %s, %v", got, err)
 	}

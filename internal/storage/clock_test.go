@@ -38,7 +38,7 @@ func TestATombstoneFromTheFutureIsReaped(t *testing.T) {
 	clock = now
 	// Each primary judges a statement as the driver does.
 	candidates := func() int {
-		c, err := s.Candidates(t.Context(), 1, 0, clock, time.Minute)
+		c, _, err := s.Candidates(t.Context(), 1, 0, clock, time.Minute)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
@@ -38,7 +40,7 @@ func collectAll(tb testing.TB, s *Store) {
 	if err := s.flush(tb.Context()); err != nil {
 		tb.Fatal(err)
 	}
-	waitFor(tb, "badger writes its memtables", func() bool {
+	poll.Eventually(tb, 20*time.Second, "badger writes its memtables", func() bool {
 		if err := s.checkpoint(false); err != nil {
 			tb.Fatal(err)
 		}
@@ -190,9 +192,7 @@ func TestLiveBytes(t *testing.T) {
 
 // The journal does not grow without end, whatever is written over and over, and gives back what was dropped.
 func TestJournalStaysSmall(t *testing.T) {
-	if testing.Short() {
-		t.Skip("measures; for the race detector, which runs with -short, other tests do the same")
-	}
+	tier.SkipRace(t, "it measures")
 	s, _ := openTest(t, t.TempDir(), Options{Durability: OS, Partitions: 4, MinFree: 1, Statfs: func(string) (uint64, uint64, error) {
 		return 1 << 30, 2 << 30, nil // so 64 MiB of garbage
 	}})
@@ -203,7 +203,7 @@ func TestJournalStaysSmall(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i%100 == 0 {
-			if err := s.collectTo(t.Context(), s.allowedGarbage(), s.worth(), false); err != nil {
+			if err := s.collectTo(t.Context(), s.allowedGarbage(), s.allowedLive(), false); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -221,7 +221,7 @@ func TestJournalStaysSmall(t *testing.T) {
 	if err := s.Drop(t.Context(), []int{2}); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "what was dropped is given back", func() bool {
+	poll.Eventually(t, 20*time.Second, "what was dropped is given back", func() bool {
 		if err := s.Reclaim(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -336,7 +336,7 @@ func TestLostSegment(t *testing.T) {
 	if _, err := s.Merge(t.Context(), lost, object, replica.MergeOptions{Heal: true}); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the sums are as before", func() bool { root, ready := s.Root(1); return ready && root == whole })
+	poll.Eventually(t, 20*time.Second, "the sums are as before", func() bool { root, ready := s.Root(1); return ready && root == whole })
 	get(t, s, lost)
 }
 
@@ -376,7 +376,7 @@ func TestUnhealthyStoreCollectsNothing(t *testing.T) {
 	collected := make(chan error, 1)
 	spySync(s, func(segmentFile) error {
 		go func() { collected <- s.collectSegment(t.Context(), g) }()
-		waitFor(t, "the record is to be moved", func() bool { return len(s.shards[0].queue) > 0 })
+		poll.Eventually(t, 20*time.Second, "the record is to be moved", func() bool { return len(s.shards[0].queue) > 0 })
 		return syscall.EIO
 	})
 	if err := s.Drop(t.Context(), []int{1}); !errors.Is(err, ErrCommit) {
@@ -409,13 +409,13 @@ func TestDamagedHintIsNotDeletedSilently(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		waitFor(t, "the hint is queued", func() bool { return len(s.shards[0].queue) == 1 })
+		poll.Eventually(t, 20*time.Second, "the hint is queued", func() bool { return len(s.shards[0].queue) == 1 })
 		wg.Go(func() {
 			if err := s.collectSegment(t.Context(), g); err != nil {
 				t.Error(err)
 			}
 		})
-		waitFor(t, "the move is queued", func() bool { return len(s.shards[0].queue) == 2 })
+		poll.Eventually(t, 20*time.Second, "the move is queued", func() bool { return len(s.shards[0].queue) == 2 })
 		return nil
 	})
 	if wg.Wait(); err != nil {

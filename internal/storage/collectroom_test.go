@@ -40,7 +40,7 @@ func TestCollectionLeavesTheRoomForDeletes(t *testing.T) {
 	store.Store(s)
 	for range 20 {
 		s.guard.Measure()
-		if err := s.collectTo(t.Context(), 0, worthNow, false); !errors.Is(err, ErrFull) {
+		if err := s.collectTo(t.Context(), 0, maxLiveUrgent, false); !errors.Is(err, ErrFull) {
 			t.Fatalf("collecting without room: %v", err)
 		}
 	}
@@ -52,7 +52,7 @@ func TestCollectionLeavesTheRoomForDeletes(t *testing.T) {
 			t.Fatalf("deleting key %d: %v", i, err)
 		}
 	}
-	if err := s.collectTo(t.Context(), 0, worthNow, false); err != nil || s.journal.ids()[0] == first {
+	if err := s.collectTo(t.Context(), 0, maxLiveUrgent, false); err != nil || s.journal.ids()[0] == first {
 		t.Errorf("after the deletes: segments %v, %v", s.journal.ids(), err)
 	}
 }

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
@@ -14,7 +16,7 @@ import (
 
 func awaitContents(tb testing.TB, s *Store) (c Contents) {
 	tb.Helper()
-	waitFor(tb, "the first count", func() (known bool) { c, known = s.Contents(); return known })
+	poll.Eventually(tb, 20*time.Second, "the first count", func() (known bool) { c, known = s.Contents(); return known })
 	return c
 }
 

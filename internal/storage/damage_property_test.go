@@ -13,7 +13,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 )
 
@@ -235,7 +238,7 @@ func damagedWhileDropping(t *testing.T, h history, d journalDamage) {
 		d.apply(t, killed)
 	}
 	s, _ = openTest(t, killed, d.options())
-	waitFor(t, "the partition is dropped", func() bool { return !s.drops.has(dropped) })
+	poll.Eventually(t, 20*time.Second, "the partition is dropped", func() bool { return !s.drops.has(dropped) })
 	h.values = maps.Clone(h.values)
 	maps.DeleteFunc(h.values, func(k replica.Key, _ string) bool { return k.Partition == dropped })
 	d.check(t, s, h)
@@ -245,9 +248,7 @@ var damageSeeds = flag.Uint64("storage.damages", 1, "how many series of damages 
 
 // Whatever happens to a part of the journal, and whenever, costs what that part holds, and is not taken for "not found" or an older value.
 func TestDamageCostsWhatItHolds(t *testing.T) {
-	if testing.Short() {
-		t.Skip("measures; for the race detector, which runs with -short, other tests do the same")
-	}
+	tier.SkipRace(t, "it measures")
 	for seed := range *damageSeeds {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		h := writeHistory(t, rnd)

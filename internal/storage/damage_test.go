@@ -11,8 +11,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 	"github.com/dunlindb/dunlin/internal/storage/record"
@@ -300,7 +302,7 @@ func TestDamageIsKnownAfterAKillWhileOpening(t *testing.T) {
 	flipBit(t, segment, int64(framesOf(t, segment)[1000])+60)
 
 	log := slog.New(logHook{slog.DiscardHandler, "a part of the journal cannot be read", func() {
-		waitFor(t, "badger writes a table", func() bool {
+		poll.Eventually(t, 20*time.Second, "badger writes a table", func() bool {
 			first, _, err := index.Memtables(filepath.Join(image, dataName))
 			return err == nil && first > 1
 		})

@@ -27,6 +27,7 @@
 //     looking. What cannot be told is counted anew.
 //   - The index is trusted for speed only: every record has its own magic, length and checksum. What it had not written to its
 //     tables when the process ended comes from the journal.
+//   - While the names count as complete, every record has its name. A name may lack its record.
 //   - A segment of the journal is deleted when the index refers to nothing in it and no crash needs it any more.
 //
 // # Files
@@ -40,6 +41,7 @@
 //
 // # Goroutines
 //
-// A Store owns one goroutine a shard, one that finishes what was being dropped, one that collects the journal's garbage, and one that
-// builds the Merkle trees and counts anew what has become doubtful. Close stops them and waits for them.
+// A Store owns one goroutine a shard, one that finishes what was being dropped, one that collects the journal's garbage, one that
+// rebuilds the names, and one that builds the Merkle trees and counts anew what has become doubtful.
+// Close stops them and waits for them.
 package storage

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/vclock"
@@ -101,7 +102,7 @@ func TestDrop(t *testing.T) {
 	checkSums(t, s)
 	closeTest(t, s, d)
 	s, _ = openTest(t, path, Options{Partitions: 8})
-	waitFor(t, "the sums", func() bool { _, ready := s.Root(7); return ready })
+	poll.Eventually(t, 20*time.Second, "the sums", func() bool { _, ready := s.Root(7); return ready })
 	check()
 	// Gained again: in the round that it was in, and nothing continues an actor of the earlier ownership.
 	if _, err := s.Merge(t.Context(), keys[0], peerObject(1, 1, "old"), replica.MergeOptions{Round: 2}); !errors.Is(err, replica.ErrStaleRound) {
@@ -218,8 +219,8 @@ func TestCrashWhileDropping(t *testing.T) {
 			if err := s.SetMark(t.Context(), []int{2}, replica.MarkFilling); err != nil {
 				t.Fatal(err)
 			}
-			waitFor(t, "the rest to be dropped", func() bool { return !s.Holds(2) && !s.Holds(4) })
-			waitFor(t, "the sums", func() bool { _, ready := s.Root(2); return ready })
+			poll.Eventually(t, 20*time.Second, "the rest to be dropped", func() bool { return !s.Holds(2) && !s.Holds(4) })
+			poll.Eventually(t, 20*time.Second, "the sums", func() bool { _, ready := s.Root(2); return ready })
 			checkMarks(t, s, map[int]replica.Mark{2: replica.MarkFilling})
 			if err := s.Drop(t.Context(), []int{4, 2}); err != nil {
 				t.Fatal(err)
@@ -306,7 +307,7 @@ func TestBatchOlderThanTheEndOfDrop(t *testing.T) {
 	_, _, err := s.Mint(t.Context(), replica.Key{Partition: 1, Bucket: "b", Key: "k"}, vclock.Write{}, func(vclock.Minted, uint64) {
 		close(begun)
 		merge()
-		waitFor(t, "the end of the drop", func() bool { return !s.drops.has(2) || len(s.shards[0].queue) > 1 })
+		poll.Eventually(t, 20*time.Second, "the end of the drop", func() bool { return !s.drops.has(2) || len(s.shards[0].queue) > 1 })
 	})
 	if err != nil {
 		t.Fatal(err)

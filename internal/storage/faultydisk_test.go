@@ -161,7 +161,7 @@ func faultyJournal(t *testing.T, seed uint64) {
 				_ = j.end()
 			case 1:
 				if s.flush(t.Context()) == nil {
-					_ = s.collectTo(t.Context(), 0, worthNow, true)
+					_ = s.collectTo(t.Context(), 0, maxLiveUrgent, true)
 				}
 			case 2, 3:
 				if ack, err := s.PutHint(t.Context(), target, k, peerObject(7, uint64(run*100+i+1), value), 0); err == nil {

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -16,6 +17,8 @@ type oneEIO struct {
 	segmentFile
 	left *atomic.Int32
 }
+
+func (f oneEIO) readNow([]byte, int64) error { return errors.ErrUnsupported } // so writes use ReadAt
 
 func (f oneEIO) ReadAt(b []byte, offset int64) (int, error) {
 	if f.left.Add(-1) == 0 {

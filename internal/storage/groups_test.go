@@ -9,7 +9,9 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/vclock"
@@ -37,7 +39,7 @@ func checkPartitionSums(t *testing.T, s *Store, keys []replica.Key) {
 	t.Helper()
 	want := wantSums(t, s, keys)
 	for p := range groupSlices * (1 + len(s.Numbered())) {
-		waitFor(t, "sums", func() bool { _, ready := s.Root(p); return ready })
+		poll.Eventually(t, 20*time.Second, "sums", func() bool { _, ready := s.Root(p); return ready })
 		if root, _ := s.Root(p); root != want[p].bytes() {
 			t.Errorf("partition %d: another root than that of its records", p)
 		}

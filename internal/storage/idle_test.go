@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 )
@@ -43,8 +45,8 @@ func collectEagerly(t *testing.T, s *Store) (collected bool) {
 	// An empty segment is all garbage, so the first one with records counts.
 	oldest := slices.IndexFunc(s.journal.ids(), func(id uint32) bool { return (*s.journal.segments.Load())[id].live.Load() > 0 })
 	id := s.journal.ids()[oldest]
-	waitFor(t, "a crash no longer needs the segment", func() bool {
-		if err := s.collectTo(t.Context(), 0, worthNow, true); err != nil {
+	poll.Eventually(t, 20*time.Second, "a crash no longer needs the segment", func() bool {
+		if err := s.collectTo(t.Context(), 0, maxLiveUrgent, true); err != nil {
 			t.Fatal(err)
 		}
 		s.journal.collector.busy <- struct{}{}

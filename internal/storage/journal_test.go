@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/vclock"
@@ -51,7 +52,7 @@ func TestPowerCutKeepsWhatWasAcknowledged(t *testing.T) {
 	acked := make(map[replica.Key]string)
 	synced := make(map[string]int64)
 	rounds := 3
-	if testing.Short() { // for the race detector
+	if tier.Race {
 		rounds = 1
 	}
 	for round := range rounds {

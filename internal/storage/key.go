@@ -19,6 +19,7 @@ const (
 // Keyspaces of the index.
 //
 //	o | partition | bucket | 0 | key                       a record
+//	l | bucket | 0 | key                                   the name of a record
 //	b | bucket                                             the bucket holds records
 //	m | name                                               PutMeta
 //	h | target | partition | bucket | 0 | key              a hint
@@ -30,6 +31,9 @@ const (
 //	d | partition                                          the partition is being dropped
 //	n                                                      the buckets that have partitions of their own
 //	j                                                      what of the journal the index knows
+//	j | l                                                  the same, as last saved by a release that has names
+//	c, i                                                   only in format 1: see upgrade.go
+//	e, f                                                   the logs of changes: see package changelog
 //	z, and the byte 0                                      nothing: package index uses them
 //
 // The partition has two bytes, big endian: a slice of the hash space is one contiguous range, and in it a bucket's keys
@@ -37,6 +41,7 @@ const (
 // and d have two more bytes for them, the place of the bucket from 1 on.
 const (
 	spaceObject   = record.Space
+	spaceName     = 'l'
 	spaceBucket   = 'b'
 	spaceMeta     = 'm'
 	spaceHint     = 'h'

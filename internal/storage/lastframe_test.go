@@ -10,8 +10,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 )
 
@@ -219,7 +221,7 @@ func TestSalvagedRecordsOutliveASecondKill(t *testing.T) {
 				t.Fatal("the damage was not noticed")
 			}
 			free.Store(50 << 30)
-			waitFor(t, "the partition is repaired", func() bool {
+			poll.Eventually(t, 20*time.Second, "the partition is repaired", func() bool {
 				_, err := s.Merge(t.Context(), k, peers.Clone(), replica.MergeOptions{})
 				mark, since := s.Marks(1)
 				return err == nil && s.ClearMark(t.Context(), 1, mark, since) == nil

@@ -13,7 +13,7 @@ import (
 	"github.com/dunlindb/dunlin/ring"
 )
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -186,7 +186,7 @@ func TestAnUpgradedIndexWithoutFramesDoesNotGoBack(t *testing.T) {
 func TestAnUpgradedDirectoryNeedsNoEmptySegment(t *testing.T) {
 	path, o := unpack(t, "datadir-v1.tar.gz"), Options{Partitions: 4, Durability: OS}
 	s, d := openTest(t, path, o)
-	put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "k"}, string(make([]byte, tellEvery)))
+	put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "k"}, string(make([]byte, savePositionEvery)))
 	must(t, errors.Join(s.journal.syncAll(), s.journal.end()))
 	empty := s.journal.at.file.Name()
 	closeTest(t, s, d)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -13,20 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )
-
-// waitFor waits for what a goroutine of the store does.
-func waitFor(tb testing.TB, what string, done func() bool) {
-	tb.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !done(); runtime.Gosched() {
-		if time.Now().After(deadline) {
-			tb.Fatal("waited too long for: " + what)
-		}
-	}
-}
 
 // checkSums waits until all sums are ready, and compares them with the records' digests.
 func checkSums(tb testing.TB, s *Store) {
@@ -36,7 +26,7 @@ func checkSums(tb testing.TB, s *Store) {
 	defer txn.Discard()
 	defer checkContents(tb, s, txn)
 	for p := range s.opt.Partitions {
-		waitFor(tb, "sums", func() bool { _, ready := s.Root(p); return ready })
+		poll.Eventually(tb, 20*time.Second, "sums", func() bool { _, ready := s.Root(p); return ready })
 		got, _ := s.LeafSums(p)
 		var want [replica.Leaves]sum
 		var root sum
@@ -238,8 +228,8 @@ func TestRecountBesideWrites(t *testing.T) {
 		}
 		put(t, s, k, "while it counts")
 		put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i)}, "new")
-		if n, err := s.recount(t.Context(), 1, txn, m); n != i || err != nil {
-			t.Errorf("%d leaves were wrong, %v, want %d", n, err, i)
+		if n, err := s.recount(t.Context(), 1, txn, m, everyValue); n.Differences != i || err != nil {
+			t.Errorf("%d leaves were wrong, %v, want %d", n.Differences, err, i)
 		}
 		checkSums(t, s)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 )
@@ -212,7 +213,7 @@ func TestAnUpgradedIndexThatWasCompactedOpens(t *testing.T) {
 	}
 	s, d := openTest(t, path, o)
 	put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "later"}, "v")
-	waitFor(t, "badger merges its tables", func() bool { return tables() < 5 })
+	poll.Eventually(t, 20*time.Second, "badger merges its tables", func() bool { return tables() < 5 })
 	image := killed(t, s, d)
 	if err := tryOpen(image, o); err != nil {
 		t.Errorf("a whole directory is refused: %v", err)

@@ -160,6 +160,8 @@ type failsLater struct {
 	at int64
 }
 
+func (f failsLater) readNow([]byte, int64) error { return errors.ErrUnsupported } // so writes use ReadAt
+
 func (f failsLater) ReadAt(b []byte, offset int64) (int, error) {
 	if offset == f.at {
 		return 0, syscall.EIO

@@ -51,14 +51,14 @@ func TestBirthsArePruned(t *testing.T) {
 	hinted := state(in("hinted"), worn("kept", 60))
 	putHint(t, s, ring.NodeID{7}, hinted.Key, worn("kept", 61))
 
-	found, err := s.Candidates(t.Context(), 1, 0, time.Now(), time.Minute)
+	found, _, err := s.Candidates(t.Context(), 1, 0, time.Now(), time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := fmt.Sprint(names(found)); got != "[changes hinted long]" { // "own" was just written
 		t.Errorf("candidates %s", got)
 	}
-	found, err = s.Candidates(t.Context(), 1, 0, time.Now().Add(2*pruneAge), time.Minute)
+	found, _, err = s.Candidates(t.Context(), 1, 0, time.Now().Add(2*pruneAge), time.Minute)
 	if got := fmt.Sprint(names(found)); err != nil || got != "[changes hinted long own]" {
 		t.Errorf("candidates %s, %v", got, err)
 	}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -14,6 +15,9 @@ func readNow(f *os.File, b []byte, offset int64) error {
 	}
 	n := 0
 	closed := conn.Control(func(fd uintptr) { n, err = unix.Preadv2(int(fd), [][]byte{b}, offset, unix.RWF_NOWAIT) })
+	if errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
 	if closed != nil || err != nil || n != len(b) {
 		return errNotNow
 	}

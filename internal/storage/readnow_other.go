@@ -2,7 +2,10 @@
 
 package storage
 
-import "os"
+import (
+	"errors"
+	"os"
+)
 
 // readNow would read what is in memory: here nobody knows what is.
-func readNow(*os.File, []byte, int64) error { return errNotNow }
+func readNow(*os.File, []byte, int64) error { return errors.ErrUnsupported }

@@ -101,7 +101,7 @@ func TestReaping(t *testing.T) {
 	if n := flagged(); n != 5 || s.Removing(1)[0].Digest != ks[1].Digest {
 		t.Errorf("exchanges pass over %d keys after a restart, want 5", n)
 	}
-	got, err := s.Candidates(t.Context(), 1, 0, time.Now().Add(time.Hour), 0)
+	got, _, err := s.Candidates(t.Context(), 1, 0, time.Now().Add(time.Hour), 0)
 	if err != nil || len(got) != 2 || got[0] != ks[0] || got[1] != late {
 		t.Errorf("candidates %v, %v", got, err)
 	}

@@ -86,9 +86,9 @@ func TestRegisterIsReapedTwoRoundsAfterItsPromise(t *testing.T) {
 	for _, o := range []vclock.Object{acceptOf(256, register.Delete), promiseAbove(0)} {
 		s := openMemory(t, Options{Partitions: 1})
 		mergeLock(t, s, o)
-		ks, err := s.Candidates(t.Context(), 0, 0, time.Now(), 0)
-		if err != nil || len(ks) != 1 {
-			t.Fatalf("candidates %v, %v", ks, err)
+		ks, round, err := s.Candidates(t.Context(), 0, 0, time.Now(), 0)
+		if err != nil || len(ks) != 1 || round != 2 {
+			t.Fatalf("candidates %v for round %d, %v", ks, round, err)
 		}
 		if confirmed, err := s.Confirm(t.Context(), 0, true, ks); err != nil || !confirmed[0] {
 			t.Errorf("no round would begin: %v", err)

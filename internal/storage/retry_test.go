@@ -68,10 +68,10 @@ func TestAPrimaryConfirmsNothingThatRemembersARequest(t *testing.T) {
 	}
 	now = now.Add(time.Minute)
 	st := []replica.Statement{{Key: k, Digest: get(t, s, k).Digest}}
-	if c, _ := s.Candidates(t.Context(), 1, 0, now, time.Minute); len(c) != 0 {
+	if c, _, _ := s.Candidates(t.Context(), 1, 0, now, time.Minute); len(c) != 0 {
 		t.Fatal("a candidate by its own clock")
 	}
-	if c, _ := s.Candidates(t.Context(), 1, 0, now.Add(2*time.Hour), time.Minute); len(c) != 1 { // a driver 2 h ahead
+	if c, _, _ := s.Candidates(t.Context(), 1, 0, now.Add(2*time.Hour), time.Minute); len(c) != 1 { // a driver 2 h ahead
 		t.Fatal("no candidate")
 	}
 	if ok, err := s.EnterRound(t.Context(), 1, 1, true, st); err != nil || ok[0] {

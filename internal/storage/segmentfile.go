@@ -19,13 +19,13 @@ type segmentFile interface {
 	Truncate(size int64) error
 	// Sync puts its data on the disk.
 	Sync() error
-	// readNow is ReadAt that does not wait for the disk: errNotNow.
+	// readNow is ReadAt that does not wait for the disk. It fails with errNotNow, or with errors.ErrUnsupported.
 	readNow(b []byte, offset int64) error
 	// remove deletes the file and closes it. Reads get os.ErrClosed from then on.
 	remove() error
 }
 
-// errNotNow: what is to be read is not in memory, or nobody knows.
+// errNotNow: what is to be read is not in memory.
 var errNotNow = errors.New("not in memory")
 
 type diskSegment struct{ *os.File }

@@ -7,8 +7,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 	"github.com/dunlindb/dunlin/vclock"
@@ -64,7 +66,7 @@ func TestNoFileForTheNextSegment(t *testing.T) {
 		for i := range 2 * maxFailures {
 			put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i)}, "v")
 		}
-		at.end.Store(segmentMost)
+		at.end.Store(maxSegmentSize)
 		for range 2 * maxFailures {
 			if _, _, err := s.Mint(t.Context(), replica.Key{Partition: 1, Bucket: "b", Key: "k"}, vclock.Write{Value: []byte("v")}, nil); !errors.Is(err, reason) {
 				t.Errorf("with a segment as large as it may be: %v, want %v", err, reason)
@@ -183,7 +185,7 @@ func TestCollectionOnAFullDisk(t *testing.T) {
 	if err := s.advance(t.Context(), 0, true); err != nil { // a crash needs none of these
 		t.Fatal(err)
 	}
-	waitFor(t, "badger writes its memtables", func() bool {
+	poll.Eventually(t, 20*time.Second, "badger writes its memtables", func() bool {
 		return s.checkpoint(false) == nil && s.journal.collector.needed > 3
 	})
 	<-s.journal.collector.busy
@@ -194,7 +196,7 @@ func TestCollectionOnAFullDisk(t *testing.T) {
 	}
 	d.free.Store(diskguard.Slack / 4)
 	s.guard.Measure()
-	if err := s.collectTo(t.Context(), 0, worthNow, true); err != nil {
+	if err := s.collectTo(t.Context(), 0, maxLiveUrgent, true); err != nil {
 		t.Error(err)
 	}
 	if _, after, err := index.Memtables(s.dir.data()); err != nil || after != before {

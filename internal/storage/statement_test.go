@@ -187,7 +187,7 @@ func TestCandidates(t *testing.T) {
 		time.Hour:        "[by a client deleted expires no sibling retired]",
 		90 * time.Minute: "[by a client by a client, expires deleted expires no sibling retired]",
 	} {
-		got, err := s.Candidates(t.Context(), 1, 0, now.Add(after), time.Minute)
+		got, _, err := s.Candidates(t.Context(), 1, 0, now.Add(after), time.Minute)
 		names := make([]string, len(got))
 		for i, st := range got {
 			names[i] = st.Key.Key
@@ -199,11 +199,11 @@ func TestCandidates(t *testing.T) {
 			t.Errorf("after %v: %v, %v, want %v", after, names, err, want)
 		}
 	}
-	got, err := s.Candidates(t.Context(), 1, 2, now.Add(time.Hour), 0)
+	got, _, err := s.Candidates(t.Context(), 1, 2, now.Add(time.Hour), 0)
 	if err != nil || len(got) != 2 {
 		t.Errorf("limit 2: %v, %v", got, err)
 	}
-	if got, err := s.Candidates(t.Context(), 2, 2, now.Add(time.Hour), 0); err != nil || len(got) != 0 {
+	if got, _, err := s.Candidates(t.Context(), 2, 2, now.Add(time.Hour), 0); err != nil || len(got) != 0 {
 		t.Errorf("another partition: %v, %v", got, err)
 	}
 }

@@ -11,8 +11,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 )
 
@@ -227,7 +229,7 @@ func TestAPassingEIOEndsInNoRefusal(t *testing.T) {
 	kill()
 	calls.Store(0)
 	s, d = openTest(t, path, Options{Partitions: 4, Statfs: tight, tune: smallMemTables})
-	waitFor(t, "the replay's table", func() bool {
+	poll.Eventually(t, 20*time.Second, "the replay's table", func() bool {
 		first, last, _ := index.Memtables(s.dir.data())
 		return first == last
 	})
@@ -244,6 +246,8 @@ type unreadableEnd struct {
 	segmentFile
 	from int64
 }
+
+func (f unreadableEnd) readNow([]byte, int64) error { return errors.ErrUnsupported } // so writes use ReadAt
 
 func (f unreadableEnd) ReadAt(b []byte, offset int64) (int, error) {
 	if size, _ := f.Size(); offset < size && offset+int64(len(b)) > f.from {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/register"
 )
 
@@ -16,11 +17,11 @@ const (
 )
 
 // conduct carries out a request as its key's coordinator. Any node may do so: a rival costs time, not safety.
-func (s *Service) conduct(ctx context.Context, req *Request) (Result, *Error) {
+func (s *Service) conduct(ctx context.Context, req *Request) (Result, *peer.QuorumError) {
 	id := s.ballots.idOf(req.Bucket, req.Key)
 	t, arrived, ok := s.turns.take(ctx, id)
 	if !ok {
-		return Result{}, &Error{Cause: ended(ctx), Reason: "earlier requests for the key took all the time"}
+		return Result{}, &peer.QuorumError{Cause: peer.CauseOfEnd(ctx), Reason: "earlier requests for the key took all the time"}
 	}
 	defer s.turns.give(id, t)
 	if req.Kind == register.Read && t.answered > arrived && req.Match == nil && req.NoneMatch == nil {
@@ -30,7 +31,9 @@ func (s *Service) conduct(ctx context.Context, req *Request) (Result, *Error) {
 	c := conduct{s: s, req: req, id: id, proposer: register.Proposer{Op: req.Op}}
 	res, failure := c.run(ctx)
 	if failure != nil {
-		failure.Indeterminate = failure.Indeterminate || c.proposer.InDoubt()
+		if c.proposer.InDoubt() {
+			failure.Outcome = peer.Indeterminate
+		}
 		return Result{}, failure
 	}
 	res.Coordinator = s.deps.Self
@@ -51,11 +54,11 @@ type conduct struct {
 // try is how one try has ended: with a result, with a failure, or with a lost phase.
 type try struct {
 	result  Result
-	failure *Error
+	failure *peer.QuorumError
 	lost    *phase
 }
 
-func (c *conduct) run(ctx context.Context) (Result, *Error) {
+func (c *conduct) run(ctx context.Context) (Result, *peer.QuorumError) {
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
 		t := c.try(ctx, pause == minPause)
 		p := t.lost
@@ -63,7 +66,7 @@ func (c *conduct) run(ctx context.Context) (Result, *Error) {
 			return t.result, t.failure
 		}
 		c.proposer.Observe(p.promise, p.round)
-		if ctx.Err() == nil && (!p.majority(wordVoted, wordPending, wordOutvoted, wordStale, wordEpoch) || !p.awaitEpochs(ctx)) {
+		if ctx.Err() == nil && (!p.majority(wordVoted, peer.WordPending, wordOutvoted, peer.WordStale, peer.WordEpoch) || !p.awaitEpochs(ctx)) {
 			return Result{}, p.at.failure(p.seats, causeOf(p.seats), "no majority of the key's primaries could vote")
 		}
 		select {
@@ -73,7 +76,7 @@ func (c *conduct) run(ctx context.Context) (Result, *Error) {
 			}
 		case <-ctx.Done():
 		}
-		return Result{}, p.at.failure(p.seats, ended(ctx), "no majority of the key's primaries voted in time")
+		return Result{}, p.at.failure(p.seats, peer.CauseOfEnd(ctx), "no majority of the key's primaries voted in time")
 	}
 }
 
@@ -92,6 +95,10 @@ func (c *conduct) try(ctx context.Context, first bool) try {
 			return t
 		}
 	}
+	followsClock := !c.s.deps.Outdated() // rule 15
+	if followsClock {
+		c.proposer.ObserveClock(c.s.deps.Now().UnixMilli())
+	}
 	ballot, promise := c.proposer.Prepare()
 	p := c.send(at, sending, call{phase: register.Preparing, ballot: ballot, object: promise})
 	if !p.wait(ctx) {
@@ -99,7 +106,10 @@ func (c *conduct) try(ctx context.Context, first bool) try {
 	}
 	found, err := p.tally.Found()
 	if err != nil {
-		return try{failure: at.failure(p.seats, Unavailable, "the key's state cannot be read: "+err.Error())}
+		return try{failure: at.failure(p.seats, peer.CauseUnavailable, "the key's state cannot be read: "+err.Error())}
+	}
+	if followsClock && c.proposer.Behind(ballot, found) {
+		return try{lost: p}
 	}
 	return c.accept(ctx, at, sending, c.proposer.Propose(ballot, found))
 }

@@ -138,7 +138,7 @@ func decodeForwarded(b []byte) (f forwarded, err error) {
 // conducted is a coordinator's answer: a result, or a failure.
 type conducted struct {
 	result  Result
-	failure *Error
+	failure *peer.QuorumError
 	trace   []peer.TraceEvent
 }
 
@@ -161,7 +161,7 @@ func decodeConducted(b []byte) (c conducted, err error) {
 	return c, d.Done()
 }
 
-func encodeFailure(e *wire.Encoder, f *Error) {
+func encodeFailure(e *wire.Encoder, f *peer.QuorumError) {
 	if f == nil {
 		e.Array(0)
 		return
@@ -169,7 +169,7 @@ func encodeFailure(e *wire.Encoder, f *Error) {
 	e.Array(1)
 	e.Array(7)
 	e.Uint(uint64(f.Cause))
-	e.Bool(f.Indeterminate)
+	e.Bool(f.Outcome == peer.Indeterminate)
 	e.Uint(uint64(f.Required))
 	e.Uint(uint64(f.Acked))
 	e.Uint(uint64(f.N))
@@ -184,17 +184,17 @@ func encodeFailure(e *wire.Encoder, f *Error) {
 	}
 }
 
-func decodeFailure(d *wire.Decoder) *Error {
+func decodeFailure(d *wire.Decoder) *peer.QuorumError {
 	if d.Array(1) == 0 {
 		return nil
 	}
 	d.ArrayOf(7)
-	f := &Error{
-		Cause: Cause(d.Count(int(Forgotten))), Indeterminate: d.Bool(),
+	f := &peer.QuorumError{
+		Cause: peer.Cause(d.Count(int(peer.CauseForgotten))), Outcome: outcomeOf(d.Bool()),
 		Required: d.Count(ring.MaxN), Acked: d.Count(ring.MaxN), N: d.Count(ring.MaxN), Reason: d.String(maxText),
 	}
 	for range d.Array(maxReplicas) {
-		var r Replica
+		r := peer.ReplicaOutcome{Role: "primary"}
 		d.ArrayOf(4)
 		d.Fixed(r.Node[:])
 		r.Name, r.Outcome, r.Detail = d.String(maxText), d.String(maxText), d.String(maxText)

@@ -24,7 +24,10 @@ func examples() (call, report, forwarded, conducted) {
 		report{register.Report{Object: object, Before: 1, Clock: 2}, 3, true, true},
 		forwarded{Request{Bucket: "b", Key: "k", Op: op}, 4, time.Second},
 		conducted{
-			Result{answer, 2, 3, ring.NodeID{1}}, &Error{Full, true, 2, 1, 3, []Replica{{ring.NodeID{2}, "n2", wordFull, "no room"}}, "why"},
+			Result{answer, 2, 3, ring.NodeID{1}}, &peer.QuorumError{
+				Cause: peer.CauseFull, Outcome: peer.Indeterminate, Required: 2, Acked: 1, N: 3, Reason: "why",
+				Replicas: []peer.ReplicaOutcome{{Node: ring.NodeID{2}, Name: "n2", Role: "primary", Outcome: peer.WordFull, Detail: "no room"}},
+			},
 			[]peer.TraceEvent{{At: 1, Node: ring.NodeID{3}, Kind: "vote", Detail: "x"}},
 		}
 }

@@ -3,6 +3,7 @@ package strong
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/register"
 )
 
@@ -31,11 +32,11 @@ func newMetrics(r prometheus.Registerer) metrics {
 	return m
 }
 
-func (m *metrics) done(failure *Error) {
+func (m *metrics) done(failure *peer.QuorumError) {
 	switch {
 	case failure == nil:
 		m.answered.Inc()
-	case failure.Indeterminate:
+	case failure.Outcome == peer.Indeterminate:
 		m.indeterminate.Inc()
 	default:
 		m.failed.Inc()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/register"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -57,7 +58,7 @@ func (s *Service) newPhase(at *place, req *Request, c call, order []ring.NodeID)
 	}
 	for i, id := range order {
 		if p.seats[i] = (seat{node: id, word: wordNotAsked, untouched: true}); !s.peers.Up(at.epochs, id) {
-			p.refused(i, wordDown, "")
+			p.refused(i, peer.WordDown, "")
 		}
 	}
 	return p
@@ -77,7 +78,7 @@ func (p *phase) askAll() (some bool) {
 // askMajority sends the call to the first primaries that make a majority with those that have voted.
 func (p *phase) askMajority() {
 	for i := range p.seats {
-		if p.seats[i].word == wordNotAsked && !p.majority(wordVoted, wordPending) {
+		if p.seats[i].word == wordNotAsked && !p.majority(wordVoted, peer.WordPending) {
 			p.ask(i)
 		}
 	}
@@ -85,7 +86,7 @@ func (p *phase) askMajority() {
 
 func (p *phase) ask(i int) {
 	s, st := p.s, &p.seats[i]
-	st.word, st.untouched = wordPending, false
+	st.word, st.untouched = peer.WordPending, false
 	p.traceSent(st.node)
 	p.sends.begin()
 	done := func(r report, err error) {
@@ -137,7 +138,7 @@ func (p *phase) wait(ctx context.Context) bool {
 		if troubled && p.askAll() {
 			continue
 		}
-		if !p.any(wordPending) || !won && !p.majority(wordVoted, wordPending) && !p.maybeUntouched() {
+		if !p.any(peer.WordPending) || !won && !p.majority(wordVoted, peer.WordPending) && !p.maybeUntouched() {
 			break
 		}
 		if impatient == nil && (troubled || p.any(wordNotAsked)) {
@@ -169,14 +170,14 @@ func (p *phase) wait(ctx context.Context) bool {
 // wantsMore reports whether a won phase is worth prolonging. After an accept, the key's next write needs this node's own copy.
 func (p *phase) wantsMore() bool {
 	if p.call.phase == register.Accepting {
-		return slices.ContainsFunc(p.seats, func(st seat) bool { return st.node == p.s.deps.Self && st.word == wordPending })
+		return slices.ContainsFunc(p.seats, func(st seat) bool { return st.node == p.s.deps.Self && st.word == peer.WordPending })
 	}
 	return p.tally.Skewed(&p.req.Op)
 }
 
 // troubled reports whether something other than the pending answers may help: the other primaries, or another try.
 func (p *phase) troubled() bool {
-	if p.any(wordOutvoted, wordStale, wordEpoch) || !p.majority(wordVoted, wordPending) {
+	if p.any(wordOutvoted, peer.WordStale, peer.WordEpoch) || !p.majority(wordVoted, peer.WordPending) {
 		return true
 	}
 	return p.majority(wordVoted) // and yet not won: the copies of a read differ
@@ -184,7 +185,8 @@ func (p *phase) troubled() bool {
 
 // maybeUntouched reports whether a lost accept may yet prove to have stored nothing.
 func (p *phase) maybeUntouched() bool {
-	return p.call.phase == register.Accepting && !slices.ContainsFunc(p.seats, func(st seat) bool { return !st.untouched && st.word != wordPending })
+	mayHaveStored := func(st seat) bool { return !st.untouched && st.word != peer.WordPending }
+	return p.call.phase == register.Accepting && !slices.ContainsFunc(p.seats, mayHaveStored)
 }
 
 // untouched reports whether no primary has stored anything, and none will.
@@ -195,7 +197,7 @@ func (p *phase) untouched() bool {
 func (p *phase) patience() time.Duration {
 	patience := minPatience
 	for _, st := range p.seats {
-		if st.word == wordPending {
+		if st.word == peer.WordPending {
 			patience = max(patience, 4*p.s.peers.Latency.Of(st.node))
 		}
 	}
@@ -204,7 +206,7 @@ func (p *phase) patience() time.Duration {
 
 func (p *phase) noteSlow() {
 	for _, st := range p.seats {
-		if st.word == wordPending && st.node != p.s.deps.Self {
+		if st.word == peer.WordPending && st.node != p.s.deps.Self {
 			p.s.peers.Latency.AtLeast(st.node, time.Since(p.began))
 		}
 	}
@@ -212,8 +214,8 @@ func (p *phase) noteSlow() {
 
 func (p *phase) dropSuspects() {
 	for i, st := range p.seats {
-		if st.word == wordPending && !p.s.peers.Alive(st.node) {
-			p.refused(i, wordDown, "the node stopped answering")
+		if st.word == peer.WordPending && !p.s.peers.Alive(st.node) {
+			p.refused(i, peer.WordDown, "the node stopped answering")
 		}
 	}
 }
@@ -229,12 +231,12 @@ func (p *phase) hear(a answer) {
 		var word string
 		word, st.untouched = classify(a.err)
 		p.refused(a.seat, word, a.err.Error())
-		if word == wordFull {
+		if word == peer.WordFull {
 			p.s.full.add(st.node)
 		}
 	case a.stale:
 		st.untouched = true
-		p.refused(a.seat, wordStale, fmt.Sprintf("the store is in reap round %d", a.round))
+		p.refused(a.seat, peer.WordStale, fmt.Sprintf("the store is in reap round %d", a.round))
 	case p.tally.Add(st.node, a.Report):
 		st.word, st.detail = wordVoted, ""
 		if p.req.Trace != nil {
@@ -285,8 +287,8 @@ func (p *phase) majority(words ...string) bool {
 
 // awaitEpochs learns the newer epochs if a primary has refused the phase for its own. It reports false if that fails.
 func (p *phase) awaitEpochs(ctx context.Context) bool {
-	i := slices.IndexFunc(p.seats, func(st seat) bool { return st.word == wordEpoch })
-	if i < 0 || p.majority(wordVoted, wordPending, wordOutvoted, wordStale) {
+	i := slices.IndexFunc(p.seats, func(st seat) bool { return st.word == peer.WordEpoch })
+	if i < 0 || p.majority(wordVoted, peer.WordPending, wordOutvoted, peer.WordStale) {
 		return true
 	}
 	return p.s.fence.AwaitNewer(ctx, p.seats[i].node, p.at.epochs)

@@ -20,9 +20,9 @@ func (f *fullDisks) hasRoom(id ring.NodeID) bool {
 }
 
 // noRoom refuses a value before its prepare, if too many primaries have lately had no room.
-func (s *Service) noRoom(at *place, req *Request) *Error {
+func (s *Service) noRoom(at *place, req *Request) *peer.QuorumError {
 	if !req.Stores() || at.groups.Majority(s.full.hasRoom) {
 		return nil
 	}
-	return at.tooFew(s.full.hasRoom, Full, wordFull, "too few primaries have room on their disks")
+	return at.tooFew(s.full.hasRoom, peer.CauseFull, peer.WordFull, "too few primaries have room on their disks")
 }

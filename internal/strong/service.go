@@ -1,6 +1,7 @@
 package strong
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -31,7 +32,7 @@ type Copy struct {
 }
 
 // Local is this node's replica. It reads the marks of a partition before and after the copy. Its methods are safe for concurrent
-// use. Where nothing was stored, errors have CodeFull, CodeOverloaded or CodeCorrupt, or wrap replica.ErrStaleRound.
+// use. Where nothing was stored, errors have peer.CodeFull, CodeOverloaded or CodeCorrupt, or wrap replica.ErrStaleRound.
 type Local interface {
 	Get(replica.Key) (Copy, error)
 	// Recent is Get if the copy is in memory, and does not block. Where known is its digest, the copy comes without its object.
@@ -57,6 +58,8 @@ type Deps struct {
 	Log      *slog.Logger
 	Now      func() time.Time      // the wall clock
 	Registry prometheus.Registerer // nil: metrics are kept but not published
+	// Outdated reports whether a member is known to run a program that cannot reap ballots which follow the clock (rule 15).
+	Outdated func() bool
 }
 
 // Service answers clients' requests for strong keys, and other nodes' calls. It is safe for concurrent use.
@@ -88,7 +91,7 @@ func (s *Service) Close() { s.work.Wait() }
 // Do carries out a request. The caller has checked that the base of its epochs names the bucket as strong.
 //
 // An absent key is no error. If the register refuses the request, the error is that of its
-// register.Verdict, and the result describes the key. Every other error is an *Error.
+// register.Verdict, and the result describes the key. Every other error is a *peer.QuorumError.
 func (s *Service) Do(ctx context.Context, req Request) (Result, error) {
 	s.begun.Add(1)
 	s.under.Add(1)
@@ -96,6 +99,7 @@ func (s *Service) Do(ctx context.Context, req Request) (Result, error) {
 	s.under.Add(-1)
 	s.metrics.done(failure)
 	if failure != nil {
+		failure.Strong, failure.Outcome = true, cmp.Or(failure.Outcome, peer.None)
 		req.Trace.Add("result", s.deps.Self, failure.Reason)
 		return Result{}, failure
 	}
@@ -106,7 +110,7 @@ func (s *Service) Do(ctx context.Context, req Request) (Result, error) {
 // Load returns how many requests of clients are under way here, and how many this node has had a part in.
 func (s *Service) Load() (under int, begun uint64) { return int(s.under.Load()), s.begun.Load() }
 
-func (s *Service) do(ctx context.Context, req *Request) (Result, *Error) {
+func (s *Service) do(ctx context.Context, req *Request) (Result, *peer.QuorumError) {
 	at, failure := s.place(s.deps.View.Epochs(), req)
 	if failure != nil {
 		return Result{}, failure

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/peernet"
 	"github.com/dunlindb/dunlin/internal/register"
 )
 
@@ -79,10 +80,10 @@ func TestMinorityIsRefusedAtOnce(t *testing.T) {
 		w.set(func() { b.down = true })
 		began := time.Now()
 		for _, op := range []register.Op{get, put("3")} {
-			e := c.fails(op, Unavailable, false)
+			e := c.fails(op, peer.CauseUnavailable, false)
 			var down []string
 			for _, r := range e.Replicas {
-				if r.Outcome == wordDown {
+				if r.Outcome == peer.WordDown {
 					down = append(down, r.Name)
 				}
 			}
@@ -98,15 +99,15 @@ func TestMinorityIsRefusedAtOnce(t *testing.T) {
 
 func TestLostPrepareLeavesNoDoubt(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
-		w.meddleWith(func(message) fate { return answerLost })
-		w.nodes[0].fails(put("1"), Unavailable, false)
+		w.meddleWith(func(message) peernet.Fault { return answerLost })
+		w.nodes[0].fails(put("1"), peer.CauseUnavailable, false)
 		w.meddleWith(nil)
 		time.Sleep(5 * time.Second)
 		w.nodes[1].shows("")
 	})
 }
 
-func loseAnswersOfAccepts(m message) fate {
+func loseAnswersOfAccepts(m message) peernet.Fault {
 	if m.is(register.Accepting) {
 		return answerLost
 	}
@@ -116,7 +117,7 @@ func loseAnswersOfAccepts(m message) fate {
 func TestRetryFindsOutAnUnknownOutcome(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		w.meddleWith(loseAnswersOfAccepts)
-		w.nodes[0].fails(add("order"), Unavailable, true)
+		w.nodes[0].fails(add("order"), peer.CauseUnavailable, true)
 		w.meddleWith(nil)
 		time.Sleep(5 * time.Second)
 		if res := w.nodes[1].must(add("order").AsRetry()); !res.Repeated || res.Number != 1 {
@@ -131,22 +132,24 @@ func TestForwardedWriteGoesOnOnlyAsRetry(t *testing.T) {
 	for _, between := range []int{0, 64} {
 		inWorld(t, 4, func(w *world) {
 			a, b, outsider := w.nodes[0], w.nodes[1], w.nodes[3]
-			w.meddleWith(func(m message) fate {
+			w.meddleWith(func(m message) peernet.Fault {
 				if m.from == outsider && m.to == a {
 					return answerLost
 				}
 				if m.from == outsider && m.to == b && m.endpoint == EndpointConduct {
-					for i := range between {
-						a.must(add(strconv.Itoa(i)))
-					}
+					return peernet.Fault{Hold: func() {
+						for i := range between {
+							a.must(add(strconv.Itoa(i)))
+						}
+					}}
 				}
 				return delivered
 			})
 			if between == 0 {
 				outsider.must(add("order"))
 			} else {
-				outsider.fails(add("order"), Unavailable, true)
-				b.fails(add("order").AsRetry(), Forgotten, true)
+				outsider.fails(add("order"), peer.CauseUnavailable, true)
+				b.fails(add("order").AsRetry(), peer.CauseForgotten, true)
 			}
 			b.shows(strconv.Itoa(between + 1))
 		})
@@ -161,14 +164,14 @@ func TestClientMayRetryWhatTheNextPrimaryCannotTell(t *testing.T) {
 		for i := range 64 {
 			seen = outsider.must(add(strconv.Itoa(i)))
 		}
-		w.meddleWith(func(m message) fate {
+		w.meddleWith(func(m message) peernet.Fault {
 			if m.to == a {
 				return lost
 			}
 			return delivered
 		})
 		op := add("order")
-		outsider.fails(op, Unavailable, true) // clients give up after Forgotten
+		outsider.fails(op, peer.CauseUnavailable, true) // clients give up after Forgotten
 		op.Retry, op.Since = true, seen.Version
 		outsider.must(op)
 		outsider.shows("65")
@@ -177,20 +180,20 @@ func TestClientMayRetryWhatTheNextPrimaryCannotTell(t *testing.T) {
 
 func TestForwardedWriteWithoutKeyIsNotSentAgain(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
-		w.meddleWith(func(m message) fate {
+		w.meddleWith(func(m message) peernet.Fault {
 			if m.endpoint == EndpointConduct {
 				return answerLost
 			}
 			return delivered
 		})
-		w.nodes[1].fails(add(""), Unavailable, true)
+		w.nodes[1].fails(add(""), peer.CauseUnavailable, true)
 		w.nodes[2].shows("1")
 	})
 }
 
 func TestCoordinatorWithoutMajorityIsPassedOver(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
-		w.meddleWith(func(m message) fate {
+		w.meddleWith(func(m message) peernet.Fault {
 			if m.from == w.nodes[0] {
 				return lost
 			}
@@ -204,7 +207,7 @@ func TestCoordinatorWithoutMajorityIsPassedOver(t *testing.T) {
 
 func TestStoppingCoordinatorIsPassedOver(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
-		w.meddleWith(func(m message) fate {
+		w.meddleWith(func(m message) peernet.Fault {
 			if m.to == w.nodes[0] {
 				return turnedAway
 			}
@@ -240,9 +243,9 @@ func TestBallotIsUsedOnce(t *testing.T) {
 		a := w.nodes[0]
 		a.must(put("1"))
 		w.set(func() { a.full = true }) // its own copy keeps the remembered ballot
-		w.meddleWith(func(m message) fate {
+		w.meddleWith(func(m message) peernet.Fault {
 			if m.is(register.Accepting) && m.call.ballot == 257 {
-				time.Sleep(50 * hop) // so the first accept arrives before the next one
+				return peernet.Fault{Delay: 50 * hop} // so the first accept arrives before the next one
 			}
 			return delivered
 		})
@@ -266,7 +269,7 @@ func TestRivalEmptiesTheRememberedBallots(t *testing.T) {
 		w.set(func() { a.down = true })
 		b.must(put("2"))
 		w.set(func() { a.down = false })
-		a.fails(put("3"), Forgotten, true) // its accept left before it knew of the rival
+		a.fails(put("3"), peer.CauseForgotten, true) // its accept left before it knew of the rival
 		if a.ballots.take(other) != 0 {
 			t.Error("the ballot of another key is still remembered")
 		}
@@ -323,9 +326,9 @@ func TestReadIsNotAnsweredByAnEarlierOne(t *testing.T) {
 func TestSlowPrimaryHoldsUpNothing(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
 		a := w.nodes[0]
-		w.meddleWith(func(m message) fate {
+		w.meddleWith(func(m message) peernet.Fault {
 			if m.to == w.nodes[1] {
-				time.Sleep(5 * time.Second)
+				return peernet.Fault{Delay: 5 * time.Second}
 			}
 			return delivered
 		})
@@ -344,9 +347,9 @@ func TestFullDisks(t *testing.T) {
 		a := w.nodes[0]
 		a.must(lock(time.Hour))
 		w.set(func() { a.full, w.nodes[1].full, w.nodes[2].full = true, true, true })
-		a.fails(put("2"), Full, false)
+		a.fails(put("2"), peer.CauseFull, false)
 		prepares := w.count(register.Preparing)
-		a.fails(put("3"), Full, false)
+		a.fails(put("3"), peer.CauseFull, false)
 		if w.count(register.Preparing) != prepares {
 			t.Error("the second value was prepared")
 		}
@@ -361,9 +364,9 @@ func TestFullDisks(t *testing.T) {
 
 func TestTraceShowsEachPhaseOfEachPrimary(t *testing.T) {
 	inWorld(t, 4, func(w *world) {
-		w.meddleWith(func(m message) fate {
+		w.meddleWith(func(m message) peernet.Fault {
 			if m.to == w.nodes[2] {
-				time.Sleep(5 * hop)
+				return peernet.Fault{Delay: 5 * hop}
 			}
 			return delivered
 		})

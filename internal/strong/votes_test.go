@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/peernet"
 	"github.com/dunlindb/dunlin/internal/register"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -20,9 +22,9 @@ func TestOnlyWholeCopiesVote(t *testing.T) {
 				w.set(func() { c.down = true })
 				a.must(put("1"))
 				w.set(func() { a.held, b.down, c.down = flawed, true, false })
-				a.fails(get, Unavailable, false)
-				c.fails(get, Unavailable, false)
-				c.fails(put("2"), Unavailable, false)
+				a.fails(get, peer.CauseUnavailable, false)
+				c.fails(get, peer.CauseUnavailable, false)
+				c.fails(put("2"), peer.CauseUnavailable, false)
 				w.set(func() { b.down = false })
 				c.shows("1")
 			})
@@ -57,9 +59,9 @@ func TestBallotsGrowOverReaping(t *testing.T) {
 
 func TestOldVotesDoNotCount(t *testing.T) {
 	inWorld(t, 3, func(w *world) {
-		w.meddleWith(func(m message) fate {
+		w.meddleWith(func(m message) peernet.Fault {
 			if m.is(register.Accepting) && m.call.ballot == 256 {
-				time.Sleep(register.VoteLife)
+				return peernet.Fault{Delay: register.VoteLife}
 			}
 			return delivered
 		})
@@ -94,13 +96,13 @@ func TestEachLiveEpochNeedsAMajority(t *testing.T) {
 		a.must(put("1")) // a new owner votes while it is filled
 		w.set(func() { b.down = false })
 
-		w.meddleWith(func(m message) fate {
+		w.meddleWith(func(m message) peernet.Fault {
 			if m.is(register.Accepting) && m.to != c {
 				return lost
 			}
 			return delivered
 		})
-		a.fails(put("unfinished"), Unavailable, true) // only A and C have it
+		a.fails(put("unfinished"), peer.CauseUnavailable, true) // only A and C have it
 		w.meddleWith(nil)
 		time.Sleep(5 * time.Second)
 		c.shows("unfinished")
@@ -136,9 +138,9 @@ func TestEndedEpochFencesOldRequests(t *testing.T) {
 		a.must(put("deleted"))
 		w.adopt(ended, a, b, d)
 		w.set(func() { a.held, b.held, d.held = Copy{Round: 2}, Copy{Round: 2}, Copy{Round: 2} })
-		w.meddleWith(func(m message) fate {
+		w.meddleWith(func(m message) peernet.Fault {
 			if m.to == d {
-				time.Sleep(hop) // so C's own vote is among the first
+				return peernet.Fault{Delay: hop} // so C's own vote is among the first
 			}
 			return delivered
 		})
@@ -200,5 +202,19 @@ func TestExpiredValueStaysGone(t *testing.T) {
 		b.shows("")
 		w.set(func() { a.down, c.down = true, false })
 		c.shows("")
+	})
+}
+
+// The coordinator of a new cluster has started with a clock of 1970. A lost cluster has given fences up to the present time.
+func TestOneSlowClockGivesNoLowFence(t *testing.T) {
+	inWorld(t, 3, func(w *world) {
+		time.Sleep(time.Hour)
+		var lost register.Proposer
+		lost.ObserveClock(time.Now().UnixMilli())
+		given, _ := lost.Prepare()
+		w.locked(func() { w.clockBallots, w.nodes[0].skew = true, -30*365*24*time.Hour })
+		if res := w.nodes[0].must(put("1")); res.Fence <= given {
+			t.Errorf("the fence %d follows %d", res.Fence, given)
+		}
 	})
 }

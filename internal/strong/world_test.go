@@ -1,6 +1,7 @@
 package strong
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/peernet"
 	"github.com/dunlindb/dunlin/internal/register"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
@@ -24,12 +26,14 @@ const hop = time.Millisecond
 type world struct {
 	t     *testing.T
 	nodes []*node
-	calls sync.WaitGroup
+	net   *peernet.Network
 
 	mu sync.Mutex
-	// meddle is asked before a message is delivered, and may sleep. It does not see pings.
-	meddle func(m message) fate
+	// meddle chooses the fault of a message. It does not see pings.
+	meddle func(m message) peernet.Fault
 	sent   []message
+
+	clockBallots bool // rule 15 applies; the other rules must hold without its help
 }
 
 type message struct {
@@ -42,13 +46,11 @@ func (m message) is(phase register.Phase) bool {
 	return m.endpoint == EndpointVote && m.call.phase == phase
 }
 
-type fate int
-
-const (
-	delivered fate = iota
-	lost
-	answerLost
-	turnedAway // by a node that is stopping
+var (
+	delivered  = peernet.Fault{}
+	lost       = peernet.Fault{Err: peernet.ErrBroken}
+	answerLost = peernet.Fault{Broken: true}
+	turnedAway = peernet.Fault{Err: peernet.ErrStopping}
 )
 
 type node struct {
@@ -66,16 +68,11 @@ type node struct {
 	merged func() // runs once, after the next merge
 }
 
-var errBroken = errors.New("the connection broke")
-
-type stopping struct{ error }
-
-func (stopping) Overloaded() bool { return true }
-
 func inWorld(t *testing.T, members int, test func(w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t}
+		w.net = peernet.New(peernet.Options{Handler: w.handler, FastHandler: w.fastHandler, Fault: w.fault})
 		var ids []ring.NodeID
 		for i := range members {
 			ids = append(ids, ring.NodeID{byte(i + 1)})
@@ -83,8 +80,10 @@ func inWorld(t *testing.T, members int, test func(w *world)) {
 		r := ringOf(t, 1, ids...)
 		for _, id := range r.Walk(r.Partition("b", "k")) {
 			n := &node{w: w, id: id, epochs: epochsOf(t, 1, r)}
-			peers := peer.NewDetector(peer.Options{Self: id, Caller: n, Alive: n.Alive, Epochs: n.Epochs, Ping: EndpointPing})
-			n.Service = New(Deps{Self: id, Local: n, Peers: peers, View: n, Log: slog.New(slog.DiscardHandler), Now: n.now})
+			caller := lingering{w.net.Caller(id)}
+			peers := peer.NewDetector(peer.Options{Self: id, Caller: caller, Alive: n.Alive, Epochs: n.Epochs, Ping: EndpointPing})
+			n.Service = New(Deps{Self: id, Local: n, Peers: peers, View: n, Log: slog.New(slog.DiscardHandler), Now: n.now,
+				Outdated: func() bool { return !w.clockBallots }})
 			w.nodes = append(w.nodes, n)
 		}
 		defer func() {
@@ -92,7 +91,7 @@ func inWorld(t *testing.T, members int, test func(w *world)) {
 				n.Close()
 				n.peers.Close()
 			}
-			w.calls.Wait()
+			w.net.Close()
 			for _, n := range w.nodes {
 				if n.begun != 0 || len(n.turns.keys) != 0 {
 					t.Errorf("%d tries and %d turns have not ended", n.begun, len(n.turns.keys))
@@ -135,7 +134,7 @@ func (w *world) locked(f func()) {
 	f()
 }
 
-func (w *world) meddleWith(f func(message) fate) { w.set(func() { w.meddle = f }) }
+func (w *world) meddleWith(f func(message) peernet.Fault) { w.set(func() { w.meddle = f }) }
 
 func (w *world) count(phase register.Phase) (n int) {
 	w.locked(func() {
@@ -172,11 +171,11 @@ func (n *node) must(op register.Op) Result {
 	return res
 }
 
-func (n *node) fails(op register.Op, cause Cause, indeterminate bool) *Error {
+func (n *node) fails(op register.Op, cause peer.Cause, indeterminate bool) *peer.QuorumError {
 	n.w.t.Helper()
 	res, err := n.try(op)
-	e, ok := errors.AsType[*Error](err)
-	if !ok || e.Cause != cause || e.Indeterminate != indeterminate {
+	e, ok := errors.AsType[*peer.QuorumError](err)
+	if !ok || e.Cause != cause || e.Outcome != outcomeOf(indeterminate) || !e.Strong {
 		n.w.t.Fatalf("got %+v, %#v; want cause %d, indeterminate %v", res, err, cause, indeterminate)
 	}
 	return e
@@ -254,7 +253,7 @@ func (n *node) Merge(_ replica.Key, o vclock.Object, how replica.MergeOptions, _
 		case how.Round < c.Round:
 			err = replica.ErrStaleRound
 		case n.full && how.Room != replica.RoomOfTombstone:
-			err = peer.Refuse(CodeFull, "the disk is full")
+			err = peer.Refuse(peer.CodeFull, "the disk is full")
 		default:
 			n.held.Object = vclock.Merge(c.Object, o)
 			c.Before, c.Object = c.Object.Context, n.held.Object
@@ -267,54 +266,31 @@ func (n *node) Merge(_ replica.Key, o vclock.Object, how replica.MergeOptions, _
 	done(c, err)
 }
 
-func (n *node) Call(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error) {
-	type reply struct {
-		body []byte
-		err  error
-	}
-	replied := make(chan reply, 1)
-	n.w.calls.Go(func() {
-		b, err := n.w.deliver(ctx, message{from: n, to: n.w.node(to), endpoint: endpoint}, body)
-		replied <- reply{b, err}
-	})
-	select {
-	case r := <-replied:
-		return r.body, r.err
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-}
+// lingering lets asynchronous calls outlive their limit. The rules must hold without the help of the transport.
+type lingering struct{ peer.Caller }
 
-func (n *node) CallAsync(to ring.NodeID, endpoint string, body []byte, _ time.Duration, done func([]byte, error)) func() {
-	n.w.calls.Go(func() { done(n.Call(context.Background(), to, endpoint, body)) })
+func (l lingering) CallAsync(to ring.NodeID, endpoint string, body []byte, _ time.Duration, done func([]byte, error)) func() {
+	l.Caller.CallAsync(to, endpoint, body, time.Hour, done)
 	return func() {}
 }
 
-func (w *world) deliver(ctx context.Context, m message, body []byte) (b []byte, err error) {
-	m.call, _ = decodeCall(body)
-	var meddle func(message) fate
+func (w *world) handler(c peernet.Call) peer.Handler { return w.node(c.To).Handlers()[c.Endpoint] }
+
+func (w *world) fastHandler(c peernet.Call) peer.FastHandler {
+	return w.node(c.To).FastHandlers()[c.Endpoint]
+}
+
+func (w *world) fault(c peernet.Call) (f peernet.Fault) {
+	m := message{from: w.node(c.From), to: w.node(c.To), endpoint: c.Endpoint}
+	m.call, _ = decodeCall(bytes.Clone(c.Body))
+	var meddle func(message) peernet.Fault
 	w.locked(func() { meddle, w.sent = w.meddle, append(w.sent, m) })
-	time.Sleep(hop)
-	defer time.Sleep(hop)
-	fate := delivered
 	if meddle != nil && m.endpoint != EndpointPing {
-		fate = meddle(m)
+		f = meddle(m)
 	}
-	if fate == lost || !m.from.Alive(m.to.id) {
-		return nil, errBroken
+	if !m.from.Alive(c.To) {
+		f.Err = peernet.ErrBroken
 	}
-	if fate == turnedAway {
-		return nil, stopping{errBroken}
-	}
-	done := make(chan struct{})
-	fast := m.to.FastHandlers()[m.endpoint]
-	if fast != nil && fast(m.from.id, body, time.Minute, func(answer []byte, e error) { b, err = answer, e; close(done) }) {
-		<-done
-	} else {
-		b, err = m.to.Handlers()[m.endpoint](ctx, m.from.id, body)
-	}
-	if fate == answerLost {
-		return nil, errBroken
-	}
-	return b, err
+	f.Delay, f.AnswerDelay = hop+f.Delay, hop
+	return f
 }

@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // TestMain lets the test binary play two programs. "supervised COMMAND…" calls Run. "listener" prints the signals that it gets.
@@ -104,6 +106,9 @@ func newJob(t *testing.T, args ...string) *job {
 	j.Dir, j.Env = dir, append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"))
 	j.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("the output of %q:\n%s", args, j.output())
+		}
 		if j.Process != nil && j.ProcessState == nil {
 			signalAll(descendants(listProcesses(), j.Process.Pid, 0), syscall.SIGKILL)
 			_ = j.Process.Kill()
@@ -150,23 +155,11 @@ func (j *job) output() string {
 	return j.text.String()
 }
 
-func (j *job) eventually(what string, ok func() bool) {
-	j.t.Helper()
-	limit := time.After(time.Minute)
-	for tick := time.Tick(5 * time.Millisecond); !ok(); {
-		select {
-		case <-tick:
-		case <-limit:
-			j.t.Fatalf("waited too long for %s:\n%s", what, j.output())
-		}
-	}
-}
-
 // expect waits for new output that matches a pattern, and returns the numbers in its groups.
 func (j *job) expect(pattern string) (numbers []int) {
 	j.t.Helper()
 	re := regexp.MustCompile(pattern)
-	j.eventually(pattern, func() bool { return re.MatchString(j.output()[j.read:]) })
+	poll.Eventually(j.t, time.Minute, pattern, func() bool { return re.MatchString(j.output()[j.read:]) })
 	text := j.output()[j.read:]
 	for _, group := range re.FindStringSubmatch(text)[1:] {
 		n, _ := strconv.Atoi(group)
@@ -226,7 +219,10 @@ func TestNoProcessOutlastsTheLease(t *testing.T) {
 			t.Parallel()
 			j := start(t, "exec env "+c.env+" supervised sh job", "job", stubborn)
 			pids := j.expect(stubbornPids)
-			j.eventually("the guard's own session", func() bool { p, _ := inspect(pids[0]); return p.group == pids[0] })
+			poll.Eventually(j.t, time.Minute, "the guard's own session", func() bool {
+				p, _ := inspect(pids[0])
+				return p.group == pids[0]
+			})
 			c.event(j, pids[0], pids[1])
 			if c.result != "" {
 				j.expect(regexp.QuoteMeta(c.result))
@@ -235,7 +231,7 @@ func TestNoProcessOutlastsTheLease(t *testing.T) {
 				if c.result != "" && runs(pid) {
 					t.Errorf("process %d of %v runs after Run", pid, pids)
 				}
-				j.eventually("the end of all processes", func() bool { return !runs(pid) })
+				poll.Eventually(j.t, time.Minute, "the end of all processes", func() bool { return !runs(pid) })
 			}
 		})
 	}

@@ -7,8 +7,11 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/creack/pty"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // terminal is an interactive bash on a pseudo-terminal.
@@ -150,7 +153,7 @@ func TestNoProcessOutlastsAStoppedJob(t *testing.T) {
 	pids := term.expect(stubbornPids)
 	term.press(ctrlZ)
 	for _, pid := range pids {
-		term.eventually("the end of all processes", func() bool { return !runs(pid) })
+		poll.Eventually(term.t, time.Minute, "the end of all processes", func() bool { return !runs(pid) })
 	}
 	term.expect(`result {137 true false} <nil>`)
 }
@@ -161,7 +164,7 @@ func TestNoProcessOutlastsAClosedTerminal(t *testing.T) {
 	pids := term.expect(`pids (\d+) (\d+)\.`)
 	term.kill(term.Process.Pid, syscall.SIGHUP)
 	for _, pid := range pids {
-		term.eventually("the end of all processes", func() bool { return !runs(pid) })
+		poll.Eventually(term.t, time.Minute, "the end of all processes", func() bool { return !runs(pid) })
 	}
 }
 

@@ -13,6 +13,7 @@
 //	cancel    [3, id]                            the caller no longer waits
 //	ping      [4]
 //	pong      [5]
+//	compress  [6]                                the rest of this direction is one zstd stream of frames
 //
 // Deadlines travel as the time that is left, since clocks of nodes differ. The handshake (see handshake.go) is
 // versioned and, with a secret, proves to both sides that the other one knows it. Frames are then inside TLS, unless the
@@ -23,7 +24,7 @@
 //     queued per connection, connections in handshake and connections in all. What is above a bound is refused
 //     at once.
 //   - A length that a peer claims is compared with a limit before it is believed, and memory grows only as the
-//     bytes arrive.
+//     bytes arrive, counted after decompression. A compressed stream takes a fixed amount more, until its connection ends.
 //   - A call ends when its context ends, whatever the peer does; every call has a deadline. CallAsync, which nobody waits
 //     for, tells its outcome once; that its time is over it tells up to a second late.
 //   - NotSent is never true of a request of which a byte may have reached the connection.

@@ -15,6 +15,7 @@ const (
 	kindCancel   = 3
 	kindPing     = 4
 	kindPong     = 5
+	kindCompress = 6 // consumed by the receiver; decodeFrame refuses it
 )
 
 const (

@@ -27,7 +27,7 @@ import (
 //
 // If both hellos are marked (see canEncrypt), all that follows them is inside TLS, and the macs cover the binding of the TLS
 // connection, too. C proves the secret that it uses for all its calls; S takes each secret that it accepts, and answers with
-// the same one.
+// the same one. If both hellos have the mark canCompress, each side may compress its frames later.
 //
 // Instead of any message a side may send a refusal, [3, text], and close: its text is for people, it is not
 // proved. Each message is "DNLN", a version and a length before the body; this head and the refusal keep their

@@ -180,7 +180,7 @@ func (s *Service) read(ctx context.Context, g *group) State {
 // subscribe asks the key's live primaries for a wake. It returns when need of them have agreed, or when all calls have ended.
 func (s *Service) subscribe(k Key, need int) {
 	e := s.deps.Epochs()
-	if e == nil {
+	if e == nil || k.Key == "" { // the scans of a log leave their own watches
 		return
 	}
 	primaries, body := e.Holders(e.Partition(k.Bucket, k.Key)), encodeKey(k)

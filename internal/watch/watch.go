@@ -38,7 +38,7 @@ const (
 	maxWatched = 1 << 17
 )
 
-// Key names a key.
+// Key names a key. The empty key stands for the log of the bucket's changes.
 type Key struct{ Bucket, Key string }
 
 // Peers sends messages to other nodes; see peer.Caller.
@@ -111,6 +111,12 @@ func (s *Service) Close() {
 	s.mu.Unlock()
 	s.running.Wait()
 }
+
+// Closed reports whether Close was called.
+func (s *Service) Closed() bool { return s.life.Err() != nil }
+
+// Add notes that a node wants a wake at the next change of k. If too many keys are watched, the node gets none, and reads later.
+func (s *Service) Add(k Key, node ring.NodeID) { _ = s.watchers.add(k, node) }
 
 // Waiters returns how many requests wait now.
 func (s *Service) Waiters() int {

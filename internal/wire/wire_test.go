@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"testing"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 func TestRoundTrip(t *testing.T) {
@@ -121,9 +123,7 @@ func BenchmarkDecode(b *testing.B) {
 
 // What encoding and decoding a message may allocate; it does not depend on the machine.
 func TestAllocations(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the race detector, which runs with -short, allocates")
-	}
+	tier.SkipRace(t, "the detector allocates")
 	val := make([]byte, 1024)
 	var in []byte
 	encode := func() {

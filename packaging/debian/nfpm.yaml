@@ -15,7 +15,7 @@ depends: [passwd, init-system-helpers]
 recommends: [ca-certificates]
 contents:
   - {src: dunlin, dst: /usr/bin/dunlin}
-  - {src: systemd/dunlin.service, dst: /lib/systemd/system/dunlin.service}
+  - {src: systemd/dunlin.service, dst: /usr/lib/systemd/system/dunlin.service}
   - {src: systemd/dunlin.yaml, dst: /etc/dunlin/dunlin.yaml, type: config}
   - {src: completion/dunlin.bash, dst: /usr/share/bash-completion/completions/dunlin}
   - {src: completion/dunlin.zsh, dst: /usr/share/zsh/vendor-completions/_dunlin}

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 const (
@@ -32,6 +34,7 @@ type cluster struct {
 	name       string // of the network, and the prefix of containers
 	dir        string
 	dns        *dns
+	gateway    netip.Addr // this machine
 	lastIP     netip.Addr
 
 	mu   sync.Mutex
@@ -43,7 +46,8 @@ func newCluster(t *testing.T) *cluster {
 	m, _ := load(t)
 	c := &cluster{manifest: m, t: t, name: fmt.Sprint("dunlin-k8s-", os.Getpid()), dir: t.TempDir(), pods: map[int]*pod{}}
 	c.controller = newController(m, c)
-	c.lastIP = newNetwork(t, c.name)
+	c.gateway = newNetwork(t, c.name)
+	c.lastIP = c.gateway
 	c.dns = newDNS(t, c.lastIP, m.peers.Name)
 	resolver := fmt.Sprintf("nameserver %s\nsearch %s svc.cluster.local cluster.local\noptions ndots:5\n", c.lastIP, domain)
 	c.must(os.WriteFile(c.dir+"/resolv.conf", []byte(resolver), 0o644))
@@ -174,12 +178,7 @@ func (c *cluster) status(ordinal int) (string, error) {
 // syncUntil runs the controller until a condition holds.
 func (c *cluster) syncUntil(what string, holds func() bool) {
 	c.t.Helper()
-	until(c.t, func() error {
-		if c.controller.sync(); !holds() {
-			return errors.New("not " + what)
-		}
-		return nil
-	})
+	poll.Eventually(c.t, patience, what, func() bool { c.controller.sync(); return holds() })
 }
 
 // scale is kubectl scale. It waits until there are so many pods.
@@ -229,17 +228,4 @@ func (c *cluster) endpoints() (urls []string) {
 
 func (c *cluster) url(p *pod) string {
 	return fmt.Sprintf("http://%s:%d", p.ip, c.port(c.clients.Spec.Ports[0].TargetPort))
-}
-
-func until(t *testing.T, f func() error) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(250 * time.Millisecond) {
-		err := f()
-		if err == nil {
-			return
-		}
-		if t.Failed() || time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
 }

@@ -1,4 +1,4 @@
-// Package kubernetes tests dunlin.yaml. It is a module of its own, so that the product does not depend on k8s.io/api.
+// Package kubernetes tests dunlin.yaml and backup.yaml. It is a module of its own, so that the product does not depend on k8s.io/api.
 //
 // No Kubernetes runs here. The manifest is decoded as an API server would decode it, and Docker containers stand in for its pods.
 package kubernetes
@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	apps "k8s.io/api/apps/v1"
+	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
 	policy "k8s.io/api/policy/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -26,13 +27,18 @@ type manifest struct {
 	set            *apps.StatefulSet
 }
 
-// decode refuses unknown kinds, unknown fields and repeated fields.
-func decode(text string) (m manifest, err error) {
+// strictDecoder refuses unknown kinds, unknown fields and repeated fields.
+func strictDecoder() runtime.Decoder {
 	scheme := runtime.NewScheme()
 	scheme.AddKnownTypes(core.SchemeGroupVersion, &core.Service{})
 	scheme.AddKnownTypes(apps.SchemeGroupVersion, &apps.StatefulSet{})
 	scheme.AddKnownTypes(policy.SchemeGroupVersion, &policy.PodDisruptionBudget{})
-	strict := json.NewSerializerWithOptions(json.DefaultMetaFactory, scheme, scheme, json.SerializerOptions{Yaml: true, Strict: true})
+	scheme.AddKnownTypes(batch.SchemeGroupVersion, &batch.CronJob{})
+	return json.NewSerializerWithOptions(json.DefaultMetaFactory, scheme, scheme, json.SerializerOptions{Yaml: true, Strict: true})
+}
+
+func decode(text string) (m manifest, err error) {
+	strict := strictDecoder()
 	for document := range strings.SplitSeq(text, "\n---\n") {
 		object, _, err := strict.Decode([]byte(document), nil, nil)
 		if err != nil {

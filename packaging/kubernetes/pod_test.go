@@ -27,13 +27,11 @@ func (p *pod) ready() bool { return p.readySince.Load() != nil }
 
 func seconds[N int32 | int64](n N) time.Duration { return time.Duration(n) * time.Second }
 
-// runArguments translates the pod's template for docker run.
-func (c *cluster) runArguments(p *pod) []string {
-	spec, container := c.set.Spec.Template.Spec, c.container()
+// confinement translates a pod's security context and memory limit for docker run.
+func confinement(spec core.PodSpec) []string {
+	container := spec.Containers[0]
 	who, limits := spec.SecurityContext, container.SecurityContext
 	args := []string{
-		"run", "--detach", "--name", p.container, "--hostname", p.name, "--network", c.name, "--ip", p.ip.String(), "--no-healthcheck",
-		"--volume", c.dir + "/resolv.conf:/etc/resolv.conf:ro",
 		"--user", fmt.Sprintf("%d:%d", *who.RunAsUser, *who.RunAsGroup), "--group-add", fmt.Sprint(*who.FSGroup),
 		"--memory", fmt.Sprint(container.Resources.Limits.Memory().Value()),
 		fmt.Sprint("--read-only=", *limits.ReadOnlyRootFilesystem), "--security-opt", fmt.Sprint("no-new-privileges=", !*limits.AllowPrivilegeEscalation),
@@ -41,6 +39,17 @@ func (c *cluster) runArguments(p *pod) []string {
 	for _, capability := range limits.Capabilities.Drop {
 		args = append(args, "--cap-drop", string(capability))
 	}
+	return args
+}
+
+// runArguments translates the pod's template for docker run.
+func (c *cluster) runArguments(p *pod) []string {
+	spec, container := c.set.Spec.Template.Spec, c.container()
+	args := []string{
+		"run", "--detach", "--name", p.container, "--hostname", p.name, "--network", c.name, "--ip", p.ip.String(), "--no-healthcheck",
+		"--volume", c.dir + "/resolv.conf:/etc/resolv.conf:ro",
+	}
+	args = append(args, confinement(spec)...)
 	for _, mount := range container.VolumeMounts {
 		volume := c.volume(mount.Name, p.name) + ":" + mount.MountPath
 		if mount.ReadOnly {

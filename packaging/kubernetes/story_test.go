@@ -15,6 +15,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // TestLifeOfAStatefulSet follows docs/kubernetes.md while a client writes and reads through the service.
@@ -42,6 +44,7 @@ func TestLifeOfAStatefulSet(t *testing.T) {
 		t.Logf("%s, after %.0f s: %d writes acknowledged, %d requests failed", what, time.Since(began).Seconds(), acked, failed)
 	}
 	after("founded", 3)
+	c.backUpAndRestore(w.token)
 
 	c.controller.setImage("registry.invalid/dunlin:next")
 	if out, err := c.controller.roll(t); err != nil || !strings.Contains(out, "replaced 3 of 3") {
@@ -68,7 +71,7 @@ func TestLifeOfAStatefulSet(t *testing.T) {
 
 	// Nobody has deleted the claim, so the new pod is the node that has left.
 	c.scale(4)
-	until(t, func() error {
+	poll.Eventually(t, patience, "the pod is refused", func() error {
 		if out, _ := tryDocker("exec", c.pods[3].container, "/dunlin", "status"); !strings.Contains(out, "has left the cluster") {
 			return fmt.Errorf("status does not say why the pod is not ready: %s", out)
 		}
@@ -82,7 +85,8 @@ func TestLifeOfAStatefulSet(t *testing.T) {
 	c.kill(2)
 	c.deleteClaim(2)
 	c.create(2, c.newIP())
-	until(t, func() error { // refused while the old node counts as alive, or the new one is unknown
+	// The command is refused while the old node counts as alive, or the new one is unknown.
+	poll.Eventually(t, patience, "the node is replaced", func() error {
 		_, err := tryDocker("exec", c.pods[0].container, "/dunlin", "replace", c.podName(2), "--yes")
 		if err != nil {
 			time.Sleep(3 * time.Second)
@@ -166,7 +170,7 @@ func (w *writer) check() (acked, failed int) {
 		return w.acked
 	}
 	wanted := len(written()) + 10
-	until(w.t, func() error {
+	poll.Eventually(w.t, patience, "ten more writes", func() error {
 		if len(written()) < wanted {
 			return errors.New("writes are not acknowledged")
 		}
@@ -174,7 +178,7 @@ func (w *writer) check() (acked, failed int) {
 	})
 	keys := written()
 	for _, key := range keys {
-		until(w.t, func() error {
+		poll.Eventually(w.t, patience, "a read of "+key, func() error {
 			status, body := w.call("GET", key, "")
 			if status == 0 || status >= 500 {
 				return fmt.Errorf("%s: %d %s", key, status, body)
@@ -206,7 +210,7 @@ func (w *writer) settled(members int) {
 		m.Addresses.HTTP = strings.TrimPrefix(w.url(p), "http://")
 		want = append(want, m)
 	}
-	until(w.t, func() error {
+	poll.Eventually(w.t, patience, "all pods list the members", func() error {
 		for _, p := range w.all() {
 			status, body := request(w.t.Context(), 10*time.Second, "GET", w.url(p)+"/cluster/members", w.token, "")
 			var seen struct{ Members []member }

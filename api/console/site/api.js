@@ -27,6 +27,19 @@ export function withQuery(path, parameters) {
 }
 
 /**
+ * Requests carry the browser's cookies, because a proxy may need them for its login. A session among the cookies would hide the
+ * stale reads that a page wants to show. So a request for keys turns sessions off, unless it asks for one.
+ * @param {string} path
+ * @param {Options} options
+ */
+function withoutSession(path, { method, headers = {} }) {
+  const [, keys, key] = /^(?:lab\/via\/[^/]+\/)?(kv\/[^/?]+)(\/[^?])?/.exec(path) ?? [];
+  const hasSessions = keys && (key || method !== 'DELETE'); // the deletion of a range refuses the parameter
+  if (!hasSessions || headers['Dunlin-Session'] || /[?&]session=/.test(path)) return path;
+  return `${path}${path.includes('?') ? '&' : '?'}session=false`;
+}
+
+/**
  * Sends a request, and gives up after `limit` milliseconds. It throws only if the signal aborts it.
  * @param {string} path
  * @param {Options} options
@@ -39,8 +52,7 @@ export async function request(path, options = {}) {
   options.signal?.addEventListener('abort', () => ending.abort(), { signal: ending.signal });
   const timer = setTimeout(() => ending.abort(), options.limit ?? 70 * 1000);
   try {
-    // Without cookies: a session of the browser would hide the stale reads that a page wants to show.
-    const res = await fetch(new URL(path, root).href, { ...options, headers, signal: ending.signal, cache: 'no-store', credentials: 'omit' });
+    const res = await fetch(new URL(withoutSession(path, options), root).href, { ...options, headers, signal: ending.signal, cache: 'no-store' });
     const text = await res.text();
     return { status: res.status, ok: res.ok, headers: res.headers, text, json: parse(text) };
   } catch {
@@ -106,3 +118,12 @@ export async function every(ms, f, signal) {
     do await sleep(ms, signal); while (document.hidden);
   }
 }
+
+/**
+ * Is every for the content of a page. It returns after the first call, and the loop goes on until the signal ends it.
+ * @param {number} ms
+ * @param {() => Promise<void>} f
+ * @param {AbortSignal} signal
+ * @returns {Promise<void>}
+ */
+export const live = (ms, f, signal) => new Promise((drawn) => { every(ms, () => f().then(drawn), signal); });

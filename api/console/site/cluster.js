@@ -1,6 +1,6 @@
 // The state of the cluster, which all pages share.
 
-import { request } from './api.js';
+import { reason, request } from './api.js';
 
 /** @typedef {{time: string, requests: number, errors: number, p99_ms: number, disk_free: number, disk_total: number, hints: number}} Sample */
 /**
@@ -20,6 +20,8 @@ import { request } from './api.js';
  * @typedef {object} Member
  * @property {string} id
  * @property {string} name
+ * @property {{http: string, rpc: string, gossip: string}} [addresses]
+ * @property {number} weight
  * @property {string} zone
  * @property {string} [region]
  * @property {string} state
@@ -29,6 +31,7 @@ import { request } from './api.js';
  * @property {boolean | null} [ready]
  * @property {string} [reason]
  * @property {string[]} [degraded]
+ * @property {string} [version]
  * @property {string} [access]
  * @property {number} [clock_offset_seconds]
  * @property {string} [started]
@@ -47,6 +50,10 @@ import { request } from './api.js';
 export const cluster = {
   /** The status of the last answer; 0: none came; -1: nothing was asked yet. */
   status: -1,
+  /** The node's words, if it refused the last request. */
+  refusal: '',
+  /** A proxy refused the last request, or sent its login page. */
+  barred: false,
   /** When the node last answered, in Unix milliseconds. */
   heard: Date.now(),
   /** The node that answers. */
@@ -55,6 +62,8 @@ export const cluster = {
   whole: true,
   /** @type {import('./pages/data.js').Replication | undefined} */
   replication: undefined,
+  /** @type {string | undefined} When the last complete backup began. */
+  lastBackup: undefined,
   /** @type {Member[]} */
   members: [],
   /** The region of the node that answers; empty in a cluster without regions. */
@@ -77,25 +86,50 @@ export function follow(f, signal) {
   f();
 }
 
+/** The last request failed, so all that the page knows is from before. */
+export const stale = () => cluster.status !== 200;
+
+/**
+ * Takes note that the node gave no report. It counts as silent, unless a proxy has answered in its place and wants a login.
+ * @param {import('./api.js').Answer} answer
+ */
+function failed(answer) {
+  const ofNode = answer.headers.get('Content-Type')?.startsWith('application/problem+json');
+  cluster.barred = !ofNode && answer.status > 0 && answer.status < 500;
+  cluster.status = ofNode ? answer.status : 0;
+  cluster.refusal = ofNode ? reason(answer) : '';
+  cluster.replication = undefined;
+  const own = cluster.members.find((m) => m.name === cluster.node);
+  if (own) Object.assign(own, { ready: null, vitals: undefined, silent_since: new Date(cluster.heard).toISOString() });
+}
+
 /** Asks the node once. */
 export async function poll() {
   const ask = (/** @type {string} */ path) => request(path, { limit: 5000 });
   let answer = await ask(cluster.whole ? 'cluster/overview' : 'cluster/members');
-  if (answer.status === 403 && cluster.whole) {
+  if (answer.status === 403 && answer.json && cluster.whole) {
     cluster.whole = false;
     answer = await ask('cluster/members');
   }
-  cluster.status = answer.status;
-  cluster.replication = answer.ok ? answer.json.replication : undefined;
-  if (answer.ok) {
-    Object.assign(cluster, { heard: Date.now(), node: answer.headers.get('Dunlin-Node'), members: answer.json.members });
-    Object.assign(cluster, { region: answer.json.region ?? '', regions: answer.json.regions ?? [] });
-    if (cluster.whole && answer.json.epoch && cluster.ring?.epoch !== answer.json.epoch) {
+  if (answer.ok && answer.json?.members) {
+    const { members, replication, last_backup: lastBackup, region = '', regions = [], epoch } = answer.json;
+    Object.assign(cluster, { status: 200, heard: Date.now(), node: answer.headers.get('Dunlin-Node') });
+    Object.assign(cluster, { members, replication, lastBackup, region, regions });
+    if (cluster.whole && epoch && cluster.ring?.epoch !== epoch) {
       const ring = await ask('cluster/ring');
       cluster.ring = ring.ok ? ring.json : null;
     }
-  }
+  } else failed(answer);
   changes.dispatchEvent(new Event('change'));
+}
+
+/**
+ * The address of a member's own console, if the member has published one.
+ * @param {Member} m
+ */
+export function consoleOf(m) {
+  const address = m.addresses?.http;
+  return address && `${address.startsWith('https://') ? '' : 'http://'}${address}/console/`;
 }
 
 /** The nodes that own partitions, or are about to. */

@@ -78,6 +78,14 @@ export const card = (title, note, ...children) =>
   h('section', { class: 'card' }, h('h2', {}, title), note && h('p', { class: 'note' }, note), ...children);
 
 /**
+ * One figure in large type. A figure that is not known is a dash.
+ * @param {string} title
+ * @param {Child} figure
+ * @param {Child} note
+ */
+export const tile = (title, figure, note) => h('div', { class: 'tile' }, h('small', {}, title), h('b', {}, figure || '–'), h('small', {}, note));
+
+/**
  * Makes a table. A heading that ends with # belongs to a column of numbers.
  * @param {string[]} headings
  * @param {Child[][]} rows

@@ -34,11 +34,23 @@ export function bytes(n) {
 /**
  * The local time, with the date unless that is today.
  * @param {string | number} time
+ * @param {boolean} [seconds]
  */
-export function clock(time) {
+export function clock(time, seconds) {
   const at = new Date(time);
   const day = at.toDateString() === new Date().toDateString() ? '' : `${at.toLocaleDateString('sv')} `;
-  return day + at.toLocaleTimeString('en-GB', { hour: '2-digit', minute: '2-digit' });
+  return day + at.toLocaleTimeString('en-GB', { hour: '2-digit', minute: '2-digit', second: seconds ? '2-digit' : undefined });
+}
+
+/**
+ * How long ago something was, in one unit.
+ * @param {string} time
+ */
+export function ago(time) {
+  const minutes = Math.floor((Date.now() - Date.parse(time)) / 60000);
+  if (minutes < 1) return 'just now';
+  if (minutes < 120) return `${minutes}\u00a0min ago`;
+  return minutes < 48 * 60 ? `${Math.floor(minutes / 60)}\u00a0h ago` : `${number(Math.floor(minutes / 1440))}\u00a0days ago`;
 }
 
 /**

@@ -1,14 +1,25 @@
 // The one sentence on top of each page.
 
 import { root } from './api.js';
-import { cluster, owners, regional, ringMembers, silent } from './cluster.js';
-import { age, clock, list, percent, quote } from './format.js';
+import { cluster, owners, regional, ringMembers, silent, stale } from './cluster.js';
+import { age, clock, list, number, percent, quote } from './format.js';
 import { farRegions, lagsTooMuch } from './regions.js';
 
 /** @typedef {import('./cluster.js').Member} Member */
-/** @typedef {{tone: import('./dom.js').Tone, sentence: string, advice?: string, command?: string}} Verdict */
+/** @typedef {{tone: import('./dom.js').Tone, sentence: string, advice?: string, command?: string, others?: Member[]}} Verdict  others: the consoles to link to */
 
 const CLOCK_LIMIT = 2; // seconds
+const LINKED = 6; // other consoles
+
+/** @type {Record<string, string>} What to know about the first cause of under-replication. */
+const REPLICATION_ADVICE = {
+  few_members: 'The cluster has fewer members than N. Add members, and follow the change:',
+  copying: 'A change is making more copies. Follow it:',
+  filling: 'A member is being filled. Follow it:',
+  damaged: 'A member has lost writes, and gets them from the others. Follow it:',
+  hints: 'Some writes wait as hints for their replicas. Follow their delivery:',
+  uncompared: 'A member may have missed writes, and compares its data. Follow it:',
+};
 
 /** @param {string} words */
 export const dunlin = (words) => `dunlin ${words} --url ${quote(root.href.replace(/\/$/, ''))}`;
@@ -54,19 +65,31 @@ function regionHelp(lost) {
 }
 
 /**
+ * What to do about members that do not answer. A node that reaches no majority cannot tell their death from its own isolation.
+ * @param {Member[]} down
+ */
+function memberHelp(down) {
+  if (2 * down.length >= owners().length) {
+    return { advice: `${cluster.node} itself may be cut off. Check the links and the nodes:`, command: dunlin('status') };
+  }
+  return {
+    advice: `Check that ${down.length > 1 ? 'they run' : 'it runs'} and can be reached. If ${down[0].name} is lost for good, plan its removal:`,
+    command: dunlin(`plan remove ${quote(down[0].name)}`),
+  };
+}
+
+/**
  * @param {Member[]} down
  * @param {Member[]} unready
  * @returns {Verdict}
  */
 function outage(down, unready) {
-  const [since] = down.flatMap((m) => m.silent_since ?? []).sort();
+  const since = down.every((m) => m.silent_since) && down.map((m) => m.silent_since).sort().pop(); // true of them all
   const { lost, left } = splitRegions(down);
   const who = [...lost, ...down.filter((m) => !lost.includes(m.region ?? '')).map((m) => m.name)];
-  const fact = `${list(who)} ${who.length > 1 ? 'do' : 'does'} not answer${since ? ` since ${clock(since)}` : ''}`;
-  const help = lost.length ? regionHelp(lost) : {
-    advice: `Start ${down.length > 1 ? 'them' : 'it'} again. If ${down[0].name} is lost for good, plan its removal:`,
-    command: dunlin(`plan remove ${quote(down[0].name)}`),
-  };
+  const several = who.length > 1;
+  const fact = `${list(who)} ${since ? `${several ? 'have' : 'has'} not answered since ${clock(since)}` : `${several ? 'do' : 'does'} not answer`}`;
+  const help = lost.length ? regionHelp(lost) : memberHelp(down);
   if (!cluster.ring) return { tone: 'warn', sentence: `${fact}.`, ...help };
   for (const region of left.length ? left : [undefined]) {
     const share = withoutMajority(cluster.ring, [...down, ...unready], region);
@@ -91,16 +114,52 @@ function wrongClocks(members) {
   return members.filter((m) => Math.abs((m.clock_offset_seconds ?? median) - median) > CLOCK_LIMIT);
 }
 
+/**
+ * The page has no report from its own node.
+ * @returns {Verdict}
+ */
+function cutOff() {
+  if (cluster.barred) return { tone: 'bad', sentence: 'A proxy does not let this page through.', advice: 'Its login may have ended. Reload the page.' };
+  const node = cluster.node || 'The node';
+  const others = owners().filter((m) => m.name !== cluster.node && m.addresses?.http)
+    .sort((a, b) => Number(silent(a)) - Number(silent(b))).slice(0, LINKED);
+  return {
+    tone: 'bad', others,
+    sentence: cluster.refusal ? `${node} refuses this page with ${cluster.refusal}.` : `${node} has not answered this page since ${clock(cluster.heard)}.`,
+    advice: `${cluster.node ? 'The figures below are from before. ' : ''}${others.length ? 'Open the console of another node:' : 'The page keeps asking.'}`,
+  };
+}
+
+/**
+ * The verdict on members that all answer, and report no trouble. It is good only if no change runs, and all data is known to be replicated.
+ * @param {Member[]} all
+ * @returns {Verdict}
+ */
+function allAnswer(all) {
+  const answer = all.length > 1 ? `All ${all.length} members answer` : 'The only member answers';
+  const watch = dunlin('status --watch');
+  const lacking = cluster.replication?.underreplicated_partitions;
+  const tone = lacking ? 'warn' : lacking === 0 ? 'good' : 'plain';
+  const lack = lacking ? ` ${number(lacking)} ${lacking > 1 ? 'partitions are' : 'partition is'} under-replicated.` : '';
+  const moving = all.find((m) => m.state !== 'member');
+  if (moving || all.some((m) => m.transfers?.changing)) {
+    const change = moving ? `${moving.name} is ${moving.state}` : 'partitions are moving';
+    return { tone: lacking ? 'warn' : 'plain', sentence: `${answer}; ${change}.${lack}`, advice: 'Follow the change:', command: watch };
+  }
+  if (lacking) return { tone, sentence: `${answer}.${lack}`, advice: REPLICATION_ADVICE[cluster.replication?.causes?.[0].reason ?? ''], command: watch };
+  const failing = all.filter((m) => m.vitals?.errors);
+  if (failing.length) return { tone: 'warn', sentence: `${answer}. Some requests failed on ${names(failing)} in the last ten seconds.` };
+  const unknown = farRegions().filter((r) => r.lag_seconds === undefined).map((r) => r.name);
+  if (unknown.length) return { tone: 'plain', sentence: `${answer}; the lag of ${list(unknown)} is not known yet.` };
+  if (lacking === 0) return { tone, sentence: `${answer}. All data is replicated.` };
+  return { tone, sentence: `${answer}.`, advice: cluster.whole ? 'Not all of them report on replication.' : 'Your token may not read the state of replication.' };
+}
+
 /** @returns {Verdict} */
 export function verdict() {
   if (cluster.status < 0) return { tone: 'plain', sentence: 'Asking the cluster…' };
   if (cluster.status === 401) return { tone: 'plain', sentence: 'This cluster requires a token.' };
-  if (cluster.status !== 200) {
-    return {
-      tone: 'bad', sentence: `${cluster.node || 'The node'} does not answer this page since ${clock(cluster.heard)}.`,
-      advice: 'The figures below are from before. Open the console of another node.',
-    };
-  }
+  if (stale()) return cutOff();
   const all = owners();
   const down = all.filter(silent);
   const unready = all.filter((m) => m.alive && m.ready === false);
@@ -126,12 +185,5 @@ export function verdict() {
   }
   const wrong = wrongClocks(all);
   if (wrong.length) return { tone: 'warn', sentence: `The clock of ${names(wrong)} differs from the others.`, advice: 'Run NTP on all machines. See by how much:', command: status };
-  const answer = all.length > 1 ? `All ${all.length} members answer` : 'The only member answers';
-  const moving = all.filter((m) => m.state !== 'member');
-  if (!moving.length && !all.some((m) => m.transfers?.changing)) {
-    const unknown = farRegions().filter((r) => r.lag_seconds === undefined).map((r) => r.name);
-    return unknown.length ? { tone: 'plain', sentence: `${answer}; the lag of ${list(unknown)} is not known yet.` } : { tone: 'good', sentence: `${answer}.` };
-  }
-  const change = moving.length ? `${moving[0].name} is ${moving[0].state}` : 'partitions are moving';
-  return { tone: 'good', sentence: `${answer}; ${change}.`, advice: 'Follow the change:', command: dunlin('status --watch') };
+  return allAnswer(all);
 }

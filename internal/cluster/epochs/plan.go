@@ -213,7 +213,7 @@ func (p Planner) Force(names []string, live []ring.Layout) (ring.Layout, error) 
 		case !known:
 			return ring.Layout{}, Refuse("no member is called %q; the members are %s", name, strings.Join(memberNames(newest), ", "))
 		case p.Alive(m.ID):
-			return ring.Layout{}, Refuse("%s answers: a forced removal gives up members that are lost for good", m.Name)
+			return ring.Layout{}, Refuse("%s answers: stop it, or do not name it; a forced removal is only for members that are lost for good", m.Name)
 		case slices.Contains(lost, m.ID):
 			return ring.Layout{}, Refuse("%s is named twice", m.Name)
 		}
@@ -225,7 +225,7 @@ func (p Planner) Force(names []string, live []ring.Layout) (ring.Layout, error) 
 		switch _, stays := newest.Member(id); {
 		case slices.Contains(lost, id):
 		case !p.Alive(id):
-			return ring.Layout{}, Refuse("%s does not answer either: start it, or name it too if it is lost for good. Nobody that is left may miss a forced removal", m.Name)
+			return ring.Layout{}, Refuse("%s does not answer either: start it, or name it too if it is lost for good. Every remaining member must take part in a forced removal", m.Name)
 		case !stays: // outside the layout it would make no promise, and might go on with the lost side
 			leaving = append(leaving, m)
 		}

@@ -30,12 +30,13 @@ var actions = []struct {
 }{
 	{"/lab/delay", []string{"from", "to", "rtt"}, (*Lab).delay},
 	{"/lab/cut", []string{"from", "to", "oneway"}, (*Lab).cut},
-	{"/lab/heal", nil, func(l *Lab, _ *http.Request, _ web.Query) error { l.heal(); return nil }},
+	{"/lab/heal", []string{"from", "to", "oneway"}, (*Lab).mend},
 	{"/lab/reset", nil, func(l *Lab, _ *http.Request, _ web.Query) error { return l.reset() }},
 	{"/lab/nodes/{node}/kill", nil, sending(syscall.SIGKILL)},
 	{"/lab/nodes/{node}/freeze", nil, sending(syscall.SIGSTOP)},
 	{"/lab/nodes/{node}/thaw", nil, sending(syscall.SIGCONT)},
-	{"/lab/nodes/{node}/start", nil, func(l *Lab, r *http.Request, _ web.Query) error { return l.start(r.PathValue("node")) }},
+	{"/lab/nodes/{node}/start", nil, func(l *Lab, r *http.Request, _ web.Query) error { return l.owner.Start(r.PathValue("node")) }},
+	{"/lab/nodes/{node}/wipe", nil, func(l *Lab, r *http.Request, _ web.Query) error { return l.wipe(r.Context(), r.PathValue("node")) }},
 }
 
 // Handler returns the server of the laboratory. It answers /lab/ and /console/ itself, and passes all other requests on to a
@@ -71,6 +72,7 @@ func (l *Lab) Handler() http.Handler {
 func (l *Lab) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /lab/{$}", func(w http.ResponseWriter, _ *http.Request) { web.WriteJSON(w, http.StatusOK, l.state()) })
+	mux.HandleFunc("GET /lab/copies", l.serveCopies)
 	var known []string
 	for _, a := range actions {
 		known = append(known, a.path)
@@ -86,7 +88,8 @@ func (l *Lab) routes() http.Handler {
 		})
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		web.NewProblem(http.StatusNotFound, "not-found", "the laboratory has GET /lab/, and POST "+strings.Join(known, ", ")).Write(w)
+		routes := "the laboratory has GET /lab/ and /lab/copies, and POST " + strings.Join(known, ", ")
+		web.NewProblem(http.StatusNotFound, "not-found", routes).Write(w)
 	})
 	return mux
 }
@@ -117,7 +120,18 @@ func (l *Lab) delay(_ *http.Request, q web.Query) error {
 	return l.change(from, to, true, func(w *links.Way) { w.Delay = rtt / 2 })
 }
 
-func (l *Lab) cut(_ *http.Request, q web.Query) error {
+func (l *Lab) cut(_ *http.Request, q web.Query) error { return l.setCut(q, true) }
+
+// mend ends the cuts that the request names. Without parameters, it ends all cuts.
+func (l *Lab) mend(_ *http.Request, q web.Query) error {
+	if len(q) == 0 {
+		l.heal()
+		return nil
+	}
+	return l.setCut(q, false)
+}
+
+func (l *Lab) setCut(q web.Query, cut bool) error {
 	from, to, err := sides(q)
 	if err != nil {
 		return err
@@ -126,5 +140,5 @@ func (l *Lab) cut(_ *http.Request, q web.Query) error {
 	if p != nil {
 		return errors.New(p.Detail)
 	}
-	return l.change(from, to, !oneway, func(w *links.Way) { w.Cut = true })
+	return l.change(from, to, !oneway, func(w *links.Way) { w.Cut = cut })
 }

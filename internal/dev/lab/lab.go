@@ -56,18 +56,25 @@ func (m *member) state() string {
 // route is one direction between two nodes.
 type route struct{ from, to *member }
 
+// Owner has the operations that only the owner of the nodes can do. Each fails for a node that runs.
+type Owner struct {
+	Start func(name string) error // starts the node by Launch
+	Wipe  func(name string) error // takes the node's data directory away; its next process replaces the member
+}
+
 // Lab holds the faults of a cluster. It is safe for concurrent use.
 type Lab struct {
-	start func(name string) error
+	owner  Owner
+	wiping sync.Mutex // held from the check that a disk may be wiped until it is gone
 
 	mu      sync.Mutex
 	members []*member
 	ways    map[route]links.Way
 }
 
-// New returns the laboratory of the nodes. start starts a stopped node by Launch.
-func New(nodes []fleet.Node, start func(name string) error) *Lab {
-	l := &Lab{start: start}
+// New returns the laboratory of the nodes.
+func New(nodes []fleet.Node, owner Owner) *Lab {
+	l := &Lab{owner: owner}
 	for _, n := range nodes {
 		l.members = append(l.members, &member{Node: n})
 	}
@@ -230,7 +237,7 @@ func (l *Lab) reset() (err error) {
 	l.mu.Unlock()
 	for _, n := range l.state().Nodes {
 		if n.State == stopped {
-			err = errors.Join(err, l.start(n.Name))
+			err = errors.Join(err, l.owner.Start(n.Name))
 		}
 	}
 	return err
@@ -279,6 +286,7 @@ type nodeJSON struct {
 	Region string `json:"region,omitempty"`
 	URL    string `json:"url"`
 	State  string `json:"state"`
+	Wiped  bool   `json:"wiped,omitempty"` // the node is stopped, and has no data directory
 }
 
 type linkJSON struct {
@@ -293,7 +301,7 @@ func (l *Lab) state() stateJSON {
 	defer l.mu.Unlock()
 	s := stateJSON{Links: []linkJSON{}}
 	for _, m := range l.members {
-		s.Nodes = append(s.Nodes, nodeJSON{m.Name, m.Region, m.URL(""), m.state()})
+		s.Nodes = append(s.Nodes, nodeJSON{m.Name, m.Region, m.URL(""), m.state(), m.wiped()})
 		for _, peer := range l.members {
 			if way := l.ways[route{m, peer}]; way != (links.Way{}) {
 				s.Links = append(s.Links, linkJSON{m.Name, peer.Name, float64(way.Delay) / float64(time.Millisecond), way.Cut})

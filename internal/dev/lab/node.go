@@ -12,11 +12,13 @@ import (
 	"os"
 	"strings"
 
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/dev/links"
 	"github.com/dunlindb/dunlin/internal/node"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/internal/transport"
+	"github.com/dunlindb/dunlin/ring"
 )
 
 // controlFile is the descriptor of the socket that Launch passes to a node.
@@ -40,16 +42,21 @@ func NodeDeps(lab, gossip string) (node.Deps, error) {
 		return node.Deps{}, err
 	}
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: lab})
+	own := new(disk)
 	return node.Deps{
+		Inspect: func(s *storage.Store, epochs func() *ring.Epochs) { own.store, own.epochs = s, epochs },
 		Network: network{transport.TCP(), l},
 		Tune:    func(_ *storage.Options, c *cluster.Config) { c.Transport = packets },
 		Wrap: func(next http.Handler) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				if strings.HasPrefix(r.URL.Path, "/lab/") {
+				switch {
+				case r.URL.Path == diskPath && web.IsLoopback(r.Host):
+					own.ServeHTTP(w, r)
+				case strings.HasPrefix(r.URL.Path, "/lab/"):
 					proxy.ServeHTTP(w, r)
-					return
+				default:
+					next.ServeHTTP(w, r)
 				}
-				next.ServeHTTP(w, r)
 			})
 		},
 	}, nil

@@ -20,7 +20,7 @@ import (
 const (
 	// batchRecords is the size of a request: the most that etcd allows in a transaction by default.
 	batchRecords = 128
-	// batchValue and batchConnections are the defaults of --value and --connections for --batches.
+	// batchValue and batchConnections are the defaults of --value and --connections for --batches and --ranges.
 	batchValue       = 200
 	batchConnections = 4
 )

@@ -71,9 +71,9 @@ func TestInsertKeepsTheRest(t *testing.T) {
 	}
 }
 
-// The page of results has a place for what each mode writes, and its command.
+// The page of tables has a place for what each mode writes, and its command.
 func TestResultsHaveEveryMode(t *testing.T) {
-	const page = "../../../docs/results.md"
+	const page = "TABLES.md"
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
@@ -94,7 +94,7 @@ func TestResultsHaveEveryMode(t *testing.T) {
 		if !ok {
 			continue
 		}
-		if s, err := parse(strings.Fields(command), io.Discard); err != nil || s.write != "docs/results.md" {
+		if s, err := parse(strings.Fields(command), io.Discard); err != nil || s.write != "internal/proof/bench/"+page {
 			t.Errorf("%s: %+v, %v", command, s, err)
 		}
 	}

@@ -229,7 +229,7 @@ func (c *counterCosts) markdown() string {
 	for _, v := range c.Versions {
 		fmt.Fprintf(&b, "- %s\n", v)
 	}
-	b.WriteString("\n| load | operations per second | CPU of the servers, us per operation | that, over the PUT's in the same round | errors |\n| --- | --- | --- | --- | --- |\n")
+	b.WriteString("\n| load | operations per second | CPU of the servers, us per operation | CPU relative to the PUT in the same round | errors |\n| --- | --- | --- | --- | --- |\n")
 	puts := c.Runs.values(loadPlainPut, cpuOf)
 	for _, first := range c.Runs[:len(c.Runs)/s.Rounds] {
 		ratios, errors := c.Runs.values(first.Load, cpuOf), 0.0

@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"slices"
 
 	"github.com/wcharczuk/go-chart/v2"
 	"github.com/wcharczuk/go-chart/v2/drawing"
@@ -21,13 +22,13 @@ const (
 	panelsInARow = 2
 )
 
-// save writes the plot to a file, if one is named.
-func (g *growth) save(path string) error {
+// savePlot writes a plot to a file, if one is named.
+func savePlot(path string, plot func(io.Writer) error) error {
 	if path == "" {
 		return nil
 	}
 	var b bytes.Buffer
-	if err := g.plot(&b); err != nil {
+	if err := plot(&b); err != nil {
 		return fmt.Errorf("--plot: %w", err)
 	}
 	return os.WriteFile(path, b.Bytes(), 0o644)
@@ -35,10 +36,7 @@ func (g *growth) save(path string) error {
 
 // plot writes a PNG with a panel for each series: CPU of a PUT and of a GET.
 func (g *growth) plot(w io.Writer) error {
-	rows := (len(g.Series) + panelsInARow - 1) / panelsInARow
-	all := image.NewRGBA(image.Rect(0, 0, panelsInARow*panelWidth, rows*panelHeight))
-	draw.Draw(all, all.Bounds(), image.White, image.Point{}, draw.Src)
-	n := 0
+	var panels []image.Image
 	for _, c := range curves {
 		s := g.series(c.name)
 		if s == nil {
@@ -48,15 +46,24 @@ func (g *growth) plot(w io.Writer) error {
 		if err != nil {
 			return err
 		}
+		panels = append(panels, panel)
+	}
+	return tile(w, panels)
+}
+
+// tile writes a PNG of the panels.
+func tile(w io.Writer, panels []image.Image) error {
+	rows := (len(panels) + panelsInARow - 1) / panelsInARow
+	all := image.NewRGBA(image.Rect(0, 0, panelsInARow*panelWidth, rows*panelHeight))
+	draw.Draw(all, all.Bounds(), image.White, image.Point{}, draw.Src)
+	for n, panel := range panels {
 		at := image.Pt(n%panelsInARow*panelWidth, n/panelsInARow*panelHeight)
 		draw.Draw(all, panel.Bounds().Add(at), panel, image.Point{}, draw.Src)
-		n++
 	}
 	return png.Encode(w, all)
 }
 
 func (s *series) panel(what string) (image.Image, error) {
-	top := 0.0
 	var ticks []chart.Tick
 	put := chart.ContinuousSeries{Name: "PUT", Style: curveStyle(chart.ColorBlue)}
 	get := chart.ContinuousSeries{Name: "GET, newest", Style: curveStyle(chart.ColorOrange)}
@@ -65,9 +72,22 @@ func (s *series) panel(what string) (image.Image, error) {
 		ticks = append(ticks, chart.Tick{Value: x, Label: short(p.X)})
 		for load, c := range map[string]*chart.ContinuousSeries{loadPut: &put, loadGet: &get} {
 			y := median(p.Runs.values(load, cpuOf))
-			top = max(top, y)
 			c.XValues, c.YValues = append(c.XValues, x), append(c.YValues, y)
 		}
+	}
+	return drawPanel("us of CPU for each operation, all servers", what, ticks, []chart.ContinuousSeries{put, get})
+}
+
+// drawPanel draws curves over an axis that shows what.
+func drawPanel(title, what string, ticks []chart.Tick, curves []chart.ContinuousSeries) (image.Image, error) {
+	top := 0.0
+	var series []chart.Series
+	for _, c := range curves {
+		top, series = max(top, slices.Max(c.YValues)), append(series, c)
+	}
+	label := func(v any) string { return count(int(v.(float64))) }
+	if top < 20 { // whole numbers would repeat
+		label = func(v any) string { return fmt.Sprintf("%.1f", v) }
 	}
 	if len(ticks) == 1 { // one point is no range
 		ticks = append(ticks, chart.Tick{Value: ticks[0].Value + 1})
@@ -76,9 +96,9 @@ func (s *series) panel(what string) (image.Image, error) {
 		Width: panelWidth, Height: panelHeight,
 		Background: chart.Style{Padding: chart.Box{Top: 45, Left: 20, Right: 25, Bottom: 10}},
 		XAxis:      chart.XAxis{Name: what, Ticks: ticks},
-		YAxis:      chart.YAxis{Range: &chart.ContinuousRange{Min: 0, Max: max(1.1*top, 1)}, ValueFormatter: func(v any) string { return count(int(v.(float64))) }},
-		Series:     []chart.Series{put, get},
-		Elements:   []chart.Renderable{heading([]chart.ContinuousSeries{put, get})},
+		YAxis:      chart.YAxis{Range: &chart.ContinuousRange{Min: 0, Max: max(1.1*top, 1)}, ValueFormatter: label},
+		Series:     series,
+		Elements:   []chart.Renderable{heading(title, curves)},
 	}
 	out := &chart.ImageWriter{}
 	if err := c.Render(chart.PNG, out); err != nil {
@@ -103,10 +123,10 @@ func curveStyle(colour drawing.Color) chart.Style {
 }
 
 // heading is what the panel shows and a legend, above the chart.
-func heading(curves []chart.ContinuousSeries) chart.Renderable {
+func heading(title string, curves []chart.ContinuousSeries) chart.Renderable {
 	return func(r chart.Renderer, box chart.Box, defaults chart.Style) {
 		text := chart.Style{FontSize: 10, FontColor: chart.ColorBlack}.InheritFrom(defaults)
-		chart.Draw.Text(r, "us of CPU for each operation, all servers", box.Left, 20, text)
+		chart.Draw.Text(r, title, box.Left, 20, text)
 		x := box.Left + 310
 		for _, s := range curves {
 			r.SetStrokeColor(s.Style.StrokeColor)

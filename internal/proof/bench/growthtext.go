@@ -10,7 +10,7 @@ import (
 func (g *growth) markdown() string {
 	var b strings.Builder
 	s := g.Settings
-	fmt.Fprintf(&b, "Measured on %v. %s of PUT and GET (newest) for %v each after %v. But for what the first column names: three nodes, %d connections in a closed loop, %d keys, values of %d bytes. Median (least–most).\n\n",
+	fmt.Fprintf(&b, "Measured on %v. %s of PUT and GET (newest) for %v each after %v. Unless the first column says otherwise: three nodes, %d connections in a closed loop, %d keys, values of %d bytes. Median (least–most).\n\n",
 		g.Machine, s.inRounds(), s.Window, s.Warmup, s.Connections, min(baseKeys, s.Keys), s.Value)
 	b.WriteString(preliminary("other work", median(g.all(func(m measurement) float64 { return m.Other }))))
 	if s.plot != "" {

@@ -57,8 +57,9 @@ type refill struct {
 	Seconds float64         `json:"seconds"` // from the decision until it holds everything
 	Objects int64           `json:"objects"`
 	Bytes   int64           `json:"bytes"`
-	Before  loadgen.Latency `json:"before"` // of clients, with all nodes
-	Away    loadgen.Latency `json:"away"`   // with the node away, so that requests need both of the others
+	Rate    float64         `json:"bytes_per_s"` // from the first object to the last
+	Before  loadgen.Latency `json:"before"`      // of clients, with all nodes
+	Away    loadgen.Latency `json:"away"`        // with the node away, so that requests need both of the others
 	During  loadgen.Latency `json:"during"`
 	Errors  int64           `json:"errors"`
 	Other   float64         `json:"other_cpu"`
@@ -198,33 +199,49 @@ func (w *testCluster) refill(ctx context.Context) (r refill, err error) {
 	if r.Away, _, _, err = w.load(ctx); err != nil {
 		return r, err
 	}
+	err = w.replaceLast(ctx, &r, true)
+	return r, err
+}
+
+// replaceLast puts an empty node in the place of the last one, which is down. With clients, it measures them for a window meanwhile.
+func (w *testCluster) replaceLast(ctx context.Context, r *refill, clients bool) error {
+	last := nodes - 1
 	if err := os.RemoveAll(nodeDir(w.dir, last)); err != nil {
-		return r, err
+		return err
 	}
 	if err := w.cluster.launch(w.server, w.dir, last); err != nil {
-		return r, err
+		return err
 	}
 	admin, err := client.New(w.server.urls[:1], client.Options{Tries: 1})
 	if err != nil {
-		return r, err
+		return err
 	}
 	defer admin.Close()
 	filled, err := client.New(w.server.urls[last:], client.Options{Tries: 1})
 	if err != nil {
-		return r, err
+		return err
 	}
 	defer filled.Close()
 	if err := until(ctx, func() error {
 		_, err := admin.Apply(ctx, client.Change{Action: "replace", Node: "n3"})
 		return err // until the empty node has been heard of
 	}); err != nil {
-		return r, err
+		return err
 	}
 	began := time.Now()
 	ended := make(chan error, 1)
 	go func() {
+		var first, latest time.Time // when the bytes had grown
+		var atFirst int64
 		ended <- until(ctx, func() error {
 			t, err := filled.Transfers(ctx)
+			if err == nil && t.Bytes > r.Bytes {
+				if latest, r.Bytes = time.Now(), t.Bytes; first.IsZero() {
+					first, atFirst = latest, t.Bytes
+				} else {
+					r.Rate = float64(r.Bytes-atFirst) / latest.Sub(first).Seconds()
+				}
+			}
 			if err == nil && (t.Changing || t.PartitionsToFill > t.PartitionsFilled || t.Epoch < 2) {
 				err = fmt.Errorf("%d of %d partitions are filled", t.PartitionsFilled, t.PartitionsToFill)
 			}
@@ -234,8 +251,10 @@ func (w *testCluster) refill(ctx context.Context) (r refill, err error) {
 			return err
 		})
 	}()
-	r.During, r.Errors, r.Other, err = w.load(ctx)
-	return r, errors.Join(err, <-ended, w.equal(ctx))
+	if clients {
+		r.During, r.Errors, r.Other, err = w.load(ctx)
+	}
+	return errors.Join(err, <-ended, w.equal(ctx))
 }
 
 func (w *testCluster) load(ctx context.Context) (l loadgen.Latency, failed int64, other float64, err error) {

@@ -1,4 +1,4 @@
-// Command bench measures Dunlin, alone and beside other replicated key-value servers, on this machine. docs/results.md has
+// Command bench measures Dunlin, alone and beside other replicated key-value servers, on this machine. TABLES.md has
 // a command for each table, which writes the table there; DESIGN.md says what each mode does, and why.
 //
 // Two more commands write no table:
@@ -50,7 +50,9 @@ type settings struct {
 	Flood       time.Duration `json:"flood_ns,omitempty"`
 	asked       string        // section of the mode; "": of none
 	series      []string      // of growth; empty: all
-	plot        string        // of growth
+	plot        string        // of growth and capacity
+	steps       []int         // of capacity
+	Memory      uint          `json:"memory_mib,omitempty"` // of capacity
 	pgo         string        // of profile
 	Overwrites  int64         `json:"overwrites,omitempty"` // of worn
 	Members     int           `json:"members,omitempty"`
@@ -100,9 +102,10 @@ func parse(args []string, w io.Writer) (settings, error) {
 	f.StringVar(&s.data, "data", "", "directory for the servers' data; default: a temporary one, removed in the end")
 	f.StringVar(&s.out, "out", "", "write all measurements to this file as JSON")
 	f.StringVar(&s.write, "write", "", "put the tables between the marks of this Markdown file")
-	f.StringVar(&s.from, "from", "", "measure nothing, take the measurements of this file (--out), of servers or of --growth")
+	f.StringVar(&s.from, "from", "", "measure nothing, take the measurements of this file (--out), of servers, --growth or --capacity")
 	f.StringVar(&s.pgo, "pgo", "", "write the samples of --profile to this file, for the compiler")
 	s.growthFlags(f)
+	s.capacityFlags(f)
 	f.DurationVar(&s.Flood, "flood", time.Minute, "how long --overload asks for too much")
 	f.Int64Var(&s.Overwrites, "overwrites", 1_000_000, "how many, for --worn")
 	f.DurationVar(&s.Cut, "cut", time.Minute, "how long --regions cuts a region off")
@@ -129,12 +132,22 @@ func parse(args []string, w io.Writer) (settings, error) {
 			s.asked = m.section
 		}
 	}
-	if keys := map[string]int{"growth": growthKeys, "regions": missedWrites, "members": membersKeys}[s.asked]; keys > 0 && !given(f, "keys") {
+	usualKeys := map[string]int{
+		"growth": growthKeys, "regions": missedWrites, "members": membersKeys, "ranges": rangeKeys, "filling": fillingKeys,
+	}
+	if keys := usualKeys[s.asked]; keys > 0 && !given(f, "keys") {
 		s.Keys = keys
 	}
-	if s.asked == "batches" {
+	if s.asked == "batches" || s.asked == "ranges" || s.asked == "rolling" {
 		s.batchDefaults(f)
 	}
+	if s.asked == "filling" && !given(f, "value") {
+		s.Value = fillingValue
+	}
+	if s.asked == "capacity" && !given(f, "value") {
+		s.Value = batchValue
+	}
+	plots := s.asked == "growth" || s.asked == "capacity"
 	switch {
 	case f.NArg() > 0:
 		return s, fmt.Errorf("unexpected argument %q", f.Arg(0))
@@ -144,8 +157,8 @@ func parse(args []string, w io.Writer) (settings, error) {
 		return s, fmt.Errorf("--cut: %v is less than a second", s.Cut)
 	case s.Rounds < 1:
 		return s, fmt.Errorf("--rounds: %d is less than 1", s.Rounds)
-	case several || s.asked != "" && (s.Rate <= 0 || s.only != "" || s.from != "" && s.asked != "growth"):
-		return s, errors.New("--healing, --join, --profile, --growth, --frozen, --overload, --worn, --staleness, --counters, --strong, --batches, --regions, --members: need a --rate, and are not for each other, --servers or (but --growth) --from")
+	case several || s.asked != "" && (s.Rate <= 0 || s.only != "" || s.from != "" && !plots):
+		return s, errors.New("--healing, --rolling, --filling, --join, --profile, --growth, --frozen, --overload, --worn, --staleness, --counters, --feed, --strong, --batches, --ranges, --regions, --members, --capacity: need a --rate, and are not for each other, --servers or (but --growth and --capacity) --from")
 	case s.Flood < time.Second:
 		return s, fmt.Errorf("--flood: %v is less than a second", s.Flood)
 	case s.Window < time.Second:
@@ -154,8 +167,8 @@ func parse(args []string, w io.Writer) (settings, error) {
 		return s, fmt.Errorf("--overwrites: %d is less than 1", s.Overwrites)
 	case s.pgo != "" && s.asked != "profile":
 		return s, errors.New("--pgo: is for --profile")
-	case s.plot != "" && s.asked != "growth":
-		return s, errors.New("--plot: is for --growth")
+	case s.plot != "" && !plots:
+		return s, errors.New("--plot: is for --growth and --capacity")
 	}
 	return s, nil
 }
@@ -222,15 +235,20 @@ type mode struct {
 
 var modes = []mode{
 	{"healing", "how Dunlin's replicas are kept equal and filled", alone(measureHealing)},
+	{"rolling", "what a rolling restart of Dunlin costs under load", alone(measureRolling)},
+	{"filling", "how fast an empty disk of Dunlin is filled, by transfer rate", alone(measureFilling)},
 	{"join", "how a fifth node joins four of Dunlin, and leaves", alone(measureJoins)},
 	{"profile", "where the CPU of Dunlin's operations goes", alone(measureProfiles)},
 	{"growth", "how the cost of an operation grows with keys and others, by default up to 2,000,000 keys", growthOf},
+	{"capacity", "what one node of Dunlin costs as its keys grow; needs Linux", capacityOf},
 	{"frozen", "what clients of two nodes of Dunlin feel while the third stands still", alone(measureFrozen)},
 	{"overload", "what happens when clients want twice what Dunlin can do", alone(measureOverload)},
 	{"worn", "what clients of Dunlin feel after many overwrites and a restart", alone(measureWorn)},
 	{"staleness", "how often reads of Dunlin miss a write, beside what the cluster predicts", alone(measureStaleness)},
 	{"batches", "what a record costs in a batch of Dunlin, beside a transaction of etcd", measureBatches},
+	{"ranges", "what listings cost in a small and a large cluster of Dunlin, beside a GET and etcd's range requests", measureRanges},
 	{"counters", "what increments of many keys and of one cost Dunlin, beside its PUT and etcd's transactions", alone(measureCounters)},
+	{"feed", "what a log of changes and its followers cost Dunlin, and how soon an event comes", alone(measureFeed)},
 	{"strong", "what a strong bucket costs, and the loss of its busiest node, beside quorums and etcd", alone(measureStrong)},
 	{"regions", "what the distance to other regions costs, and how fast a region catches up; needs root", alone(measureRegions)},
 	{"members", "how a cluster of this `number` of nodes starts, serves, lists, grows and loses a node", alone(measureMembers)},
@@ -255,7 +273,7 @@ func growthOf(ctx context.Context, s settings, progress io.Writer) (_ results, e
 		return nil, err
 	}
 	g.Settings.plot = s.plot
-	return g, g.save(s.plot)
+	return g, savePlot(s.plot, g.plot)
 }
 
 func reportOf(ctx context.Context, s settings, progress io.Writer) (results, error) {

@@ -246,7 +246,7 @@ func (o *overloads) markdown() string {
 		row("refusals: p50 from when it was due, ms", func(x overload) float64 { return x.Refused.P50 / 1e3 })
 		row("refusals: p99 from when it was due, ms", func(x overload) float64 { return x.Refused.P99 / 1e3 })
 		row("single requests beside the load: p99 of refusals, ms", func(x overload) float64 { return x.Probes.RefusedP99 / 1e3 })
-		row("of those that no standstill held up, ms", func(x overload) float64 { return x.Probes.MovingP99 / 1e3 })
+		row("the same, without those that a pause of the machine delayed, ms", func(x overload) float64 { return x.Probes.MovingP99 / 1e3 })
 		row("refused without `Retry-After`", func(x overload) float64 { return float64(x.Probes.NoWait) })
 		row("the last refusal after the load, s", func(x overload) float64 { return x.Probes.LastRefusal })
 	}

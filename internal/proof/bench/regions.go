@@ -195,7 +195,7 @@ func (r *regionCosts) markdown() string {
 		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", kind, spread(r.Near[kind]), spread(r.Far[kind]), spread(ratios))
 	}
 	fmt.Fprintf(&b, "\nTokyo was cut off for %.0f s, and missed %d writes. Measured once:\n\n", s.Cut.Seconds(), s.Keys)
-	b.WriteString("| cluster | from the healing until all three nodes in Tokyo have them, s | that, over the first row |\n| --- | --- | --- |\n")
+	b.WriteString("| cluster | from the healing until all three nodes in Tokyo have them, s | relative to the first row |\n| --- | --- | --- |\n")
 	for _, c := range r.CatchUps {
 		fmt.Fprintf(&b, "| %s | %s | %s |\n", c.Cluster, number(c.Seconds), number(c.Seconds/r.CatchUps[0].Seconds))
 	}

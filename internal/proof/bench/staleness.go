@@ -267,8 +267,8 @@ func (s *staleReads) markdown() string {
 		fmt.Fprintf(&b, "| %d | %d | %v | %.1f ± %.1f | %.1f | %.1f |\n", p.R, p.W, p.Wait, p.seen(), p.chance(), p.predicted(), math.Abs(p.predicted()-p.seen()))
 	}
 	mean, most := s.off()
-	fmt.Fprintf(&b, "\nFrom 1 ms on, the prediction is off by %.2f points on average, and by %.2f at most. It went by %d writes. ", mean, most, s.Writes)
-	fmt.Fprintf(&b, "Each line has at least %d reads; ± is what chance makes of them in 95 of 100 cases.\n\n", least)
+	fmt.Fprintf(&b, "\nFrom 1 ms on, the prediction is off by %.2f points on average, and by %.2f at most. It used %d writes. ", mean, most, s.Writes)
+	fmt.Fprintf(&b, "Each line has at least %d reads; ± is the 95 %% confidence interval.\n\n", least)
 	fmt.Fprintf(&b, "Of %d reads with R + W = 4 right after the answer, %d missed the write.\n", always, missed)
 	return b.String()
 }

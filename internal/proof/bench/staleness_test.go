@@ -88,7 +88,7 @@ func TestStaleReadsAreCompared(t *testing.T) {
 	for _, want := range []string{
 		"| 1 | 2 | 1 | 30.0 ± 4.5 | 25.0 | 5.0 |\n",
 		"| 1 | 2 | 2 | 0.0 ± 0.7 | 0.0 | 0.0 |\n",
-		"off by 0.28 points on average, and by 5.00 at most. It went by 500 writes. Each line has at least 400 reads",
+		"off by 0.28 points on average, and by 5.00 at most. It used 500 writes. Each line has at least 400 reads",
 		"Of 1200 reads with R + W = 4 right after the answer, 0 missed the write.",
 	} {
 		if !strings.Contains(text, want) {

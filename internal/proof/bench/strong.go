@@ -135,7 +135,7 @@ func (c *strongCosts) markdown() string {
 	for _, v := range c.Versions {
 		fmt.Fprintf(&b, "- %s\n", v)
 	}
-	b.WriteString("\n| load | operations per second | CPU of the servers, us per operation | that, over the quorum's in the same round | errors |\n| --- | --- | --- | --- | --- |\n")
+	b.WriteString("\n| load | operations per second | CPU of the servers, us per operation | CPU relative to the plain request in the same round | errors |\n| --- | --- | --- | --- | --- |\n")
 	for _, first := range c.Runs[:len(c.Runs)/s.Rounds] {
 		quorum := c.Runs.values(loadQuorumGet, cpuOf)
 		if strings.Contains(strings.ToUpper(first.Load), "PUT") {

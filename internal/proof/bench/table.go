@@ -30,7 +30,7 @@ func (r *report) markdown() string {
 		return spread(r.Runs.of(server).values(load, cpuOf))
 	})
 	others := slices.DeleteFunc(r.servers(), func(server string) bool { return server == base })
-	r.table(&b, "that, over "+base+"'s in the same round", others, closed, func(server, load string) string {
+	r.table(&b, "CPU relative to "+base+" in the same round", others, closed, func(server, load string) string {
 		return spread(r.Runs.of(server).ratios(r.Runs.of(base), load))
 	})
 	r.table(&b, "operations per second", r.servers(), closed, func(server, load string) string {

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // program is the dunlin under test.
@@ -82,25 +84,12 @@ func startLab(t *testing.T, regions ...string) (urls []string) {
 	return urls
 }
 
-// eventually repeats f until it returns nil.
-func eventually(t *testing.T, f func() error) {
-	t.Helper()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(2 * time.Minute); ; <-tick.C {
-		err := f()
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatal(err)
-		}
-	}
-}
+// patience is how long a test waits for a condition.
+const patience = 2 * time.Minute
 
 func awaitReady(t *testing.T, url string) {
 	t.Helper()
-	eventually(t, func() error {
+	poll.Eventually(t, patience, url+" is ready", func() error {
 		_, err := try("GET", url+"/readyz", "")
 		return err
 	})

@@ -24,7 +24,7 @@ func TestConsole(t *testing.T) {
 	call(t, "PUT", n1+"/kv/carts/ann?w=all", "tea")
 	call(t, "PUT", n1+"/kv/carts/ann?w=all", "coffee")
 	call(t, "PUT", n1+"/kv/odd/"+url.PathEscape(markup), markup, "Content-Type", "text/html")
-	b := newTab(t, n1, 404)
+	b := newTab(t, n1, 404, 502) // 502: the page asks for the history of a node that has just died
 
 	b.do(chromedp.Navigate(n1 + "/"))
 	b.await("#verdict", "All 3 members answer.")
@@ -51,12 +51,16 @@ func TestConsole(t *testing.T) {
 
 	b.open("", "Nodes")
 	call(t, "POST", lab+"/lab/nodes/n3/kill", "")
-	b.await("#verdict", "n3 does not answer since ")
+	b.await("#verdict", "n3 has not answered since ")
 	b.await("#verdict", "; reads and writes go on.")
 	b.await("#data", "of 1,024 partitions: no answer from n3.")
 	b.look("nodes-outage")
 	call(t, "POST", n1+"/lab/nodes/n2/freeze", "") // a node of the laboratory passes that on
 	b.await("#verdict", "all keys lack a majority of their replicas.")
+	b.await("#verdict", "n1 itself may be cut off.")
+	if advice := b.text("#verdict"); strings.Contains(advice, "remove") {
+		t.Errorf("a node that reaches no majority advises a removal: %s", advice)
+	}
 	call(t, "POST", lab+"/lab/reset", "")
 	b.await("#verdict", "All 3 members answer.")
 }
@@ -67,7 +71,7 @@ func bucketsAndKeys(b *tab) {
 		b.t.Errorf("kinds: %s", got)
 	}
 	b.look("buckets")
-	b.open("buckets?bucket=orders", "Buckets")
+	b.open("buckets?bucket=orders&flat=true", "Buckets")
 	b.press("#next")
 	b.await("a.key", "2026/050")
 	b.fill("#prefix", "2026/01")
@@ -88,6 +92,7 @@ func mergeSiblings(b *tab) {
 	}
 	b.await(".page", "All replicas agree.")
 	b.look("key")
+	b.eval("window.confirm = () => true")
 	b.fill("#text", "tea and coffee")
 	b.press("#write")
 	b.await("#outcome", "client answered at")
@@ -97,14 +102,14 @@ func mergeSiblings(b *tab) {
 	b.look("key-written")
 
 	// The line on the page gives the same.
-	line := b.text(".split > :last-child > .command pre")
+	line := b.text(".line .command pre")
 	if out, err := exec.Command("sh", "-c", line).Output(); err != nil || !strings.Contains(string(out), `"tea and coffee"`) {
 		b.t.Errorf("%s: %s, %v", line, out, err)
 	}
 }
 
 func markupStaysText(b *tab) {
-	b.open("buckets?bucket=odd", "Buckets")
+	b.open("buckets?bucket=odd&flat=true", "Buckets")
 	if key, value := b.text("a.key"), b.text(".preview"); key != markup || value != markup {
 		b.t.Errorf("key %q, value %q", key, value)
 	}

@@ -106,25 +106,25 @@ func TestTheManualsPageWorksWithDev(t *testing.T) {
 		t.Fatal(err)
 	}
 	base := freeBase(t)
-	node := fmt.Sprint("http://127.0.0.1:", base+1)
 	_, script, _ := strings.Cut(string(manual), "```js\n")
-	script, _, _ = strings.Cut(strings.ReplaceAll(script, "http://127.0.0.1:8001", node), "```")
-	// At /refused, the node refuses the write.
-	const spoil = `<script>const send = fetch; onerror = (text) => { document.body.textContent = text; };
-		if (location.pathname === '/refused') fetch = (url, o) => send(o.method ? url + '?ttl=never' : url, o);</script>`
-	origin := site(t, page(`<!doctype html>`+spoil+`<body><script type="module">`+script+`document.body.textContent = 'sto' + 'red';</script>`))
-	run(t, nil, "dev", "--nodes", "1", "--dir", t.TempDir(), "--port-base", fmt.Sprint(base), "--trusted-origins", origin+",https://example.com")
-	awaitReady(t, node)
+	script, _, _ = strings.Cut(script, "```")
+	for i := 1; i <= 3; i++ {
+		script = strings.ReplaceAll(script, fmt.Sprint(":", 8000+i, "'"), fmt.Sprint(":", base+i, "'"))
+	}
+	const head = `<!doctype html><script type="importmap">{"imports": {"dunlindb": "/src/index.js"}}</script>
+		<script>onerror = console.log = (text) => { document.body.textContent = text; };</script>`
+	files := http.NewServeMux()
+	files.Handle("/src/", http.FileServer(http.Dir("../../../client/javascript")))
+	files.Handle("/", page(head+`<body><script type="module">`+script+`</script>`))
+	origin := site(t, files)
+	run(t, nil, "dev", "--dir", t.TempDir(), "--port-base", fmt.Sprint(base), "--trusted-origins", origin+",https://example.com")
+	for i := 1; i <= 3; i++ {
+		awaitReady(t, fmt.Sprint("http://127.0.0.1:", base+i))
+	}
+	call(t, "PUT", fmt.Sprint("http://127.0.0.1:", base+1, "/kv/carts/alice"), `["tea"]`)
 	ctx, stop := chromedp.NewContext(newBrowser(t))
 	t.Cleanup(stop)
 	b := &tab{t, ctx, origin}
-	for _, path := range []string{"/first", "/second"} {
-		b.do(chromedp.Navigate(origin + path))
-		b.await("body", "stored")
-	}
-	b.do(chromedp.Navigate(origin + "/refused"))
-	b.await("body", "never")
-	if got := call(t, "GET", node+"/kv/notes/monday", ""); got != "buy apples\nbuy apples" {
-		t.Errorf("the key holds %q", got)
-	}
+	b.do(chromedp.Navigate(origin))
+	b.await("body", `["plum","tea"]`)
 }

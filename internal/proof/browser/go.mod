@@ -7,4 +7,9 @@ require (
 	github.com/chromedp/chromedp v0.24.8
 )
 
-require github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
+require (
+	github.com/dunlindb/dunlin v0.0.0
+	github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
+)
+
+replace github.com/dunlindb/dunlin => ../../..

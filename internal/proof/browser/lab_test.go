@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // runStep runs the step that is open, and fails if it shows an error.
@@ -51,8 +53,8 @@ func TestEachStepOfTheLaboratory(t *testing.T) {
 	step("copies", func(b *tab) {
 		b.fill("#slider-W", "3")
 		b.runStep("copies")
-		b.atLeast(b.numbers(".lane:has(.c1)", "data-ms"), 20)
-		b.atLeast(b.numbers(".lane:has(.c2), .answered", "data-ms"), 40, 40)
+		b.atLeast(b.numbers(".lane:has(.c1)", "data-ms"), 80)
+		b.atLeast(b.numbers(".lane:has(.c2), .answered", "data-ms"), 400, 400)
 		if n := strings.Count(b.text(".words"), "on disk and acknowledged"); n != 3 {
 			b.t.Errorf("%d copies are on disk: %s", n, b.text(".words"))
 		}
@@ -68,11 +70,13 @@ func TestEachStepOfTheLaboratory(t *testing.T) {
 	})
 	step("quorums", func(b *tab) {
 		b.await("#arithmetic .warn", "1 + 1 ≤ 3")
+		b.want(".sets .both", "")
 		b.runStep("quorums")
 		b.await("#predicted", " %")
 		b.fill("#slider-W", "2")
 		b.fill("#slider-R", "2")
 		b.await("#arithmetic .good", "2 + 2 > 3")
+		b.want(".sets g:has(.both) .name", "n2")
 		b.runStep("quorums-overlap")
 		b.want("#measured", "0 %", "#predicted", "0 %")
 	})
@@ -81,6 +85,7 @@ func TestEachStepOfTheLaboratory(t *testing.T) {
 		b.want("#siblings-after", "tea and coffee", "#lww-after", "coffee", "#counter-after", "8", "#strong-after", "tea",
 			"#strong-n1 .good, #counter-n3 .good", "accepted|accepted")
 		b.await("#strong-n3 .bad", "refused: 50")
+		b.want(".map .cut text", "✕ cut|✕ cut") // as during the writes
 	})
 	step("crash", func(b *tab) {
 		b.runStep("crash")
@@ -92,10 +97,16 @@ func TestEachStepOfTheLaboratory(t *testing.T) {
 		b.runStep("agreement")
 		b.want("#first-trips", "2", "#next-trips", "1")
 		b.atLeast(b.numbers(".answered", "data-ms"), 140, 70)
+		// On one scale, a millisecond of the first write is as wide as one of the next.
+		b.eval(`window.scales = [...document.querySelectorAll('.scaled')].map((e) =>
+			parseFloat(getComputedStyle(e.querySelector('.lane'), '::after').left) / e.querySelector('.answered').dataset.ms)`)
+		if b.eval("Math.abs(scales[0] / scales[1] - 1) < 0.2") != "true" {
+			b.t.Errorf("the time lines have %s pixels for a millisecond", b.eval("scales"))
+		}
 	})
 	step("buttons", func(b *tab) {
 		b.press("#cut-n3")
-		b.await("#verdict", "n3 does not answer")
+		b.await("#verdict", "n3 has not answered since ")
 		b.want(".map .cut text", "✕ cut|✕ cut")
 		b.look("lab-cut")
 		b.press("#reset")
@@ -117,7 +128,7 @@ func TestAReadCanMissAWrite(t *testing.T) {
 	}
 	refused(404, "absent", "GET", n3+"/kv/demo/word?r=1")
 	call(t, "POST", lab+"/lab/heal", "")
-	eventually(t, func() error {
+	poll.Eventually(t, patience, "n3 has the key", func() error {
 		_, err := try("GET", n3+"/kv/demo/word?r=1", "")
 		return err
 	})
@@ -131,6 +142,8 @@ func TestAReadCanMissAWrite(t *testing.T) {
 	refused(404, "POST /lab/delay", "GET", lab+"/lab/cut")
 	refused(404, "no such path", "GET", lab+"/lab/via/n1/lab/")
 	refused(403, "another site", "POST", n1+"/lab/nodes/n1/kill", "Sec-Fetch-Site", "cross-site")
+	refused(400, "begins with lab", "GET", lab+"/lab/copies?bucket=demo&key=word")
+	refused(400, "n1 to n3", "POST", lab+"/lab/nodes/n7/wipe")
 	if state := call(t, "GET", lab+"/lab/", ""); !strings.Contains(state, `"links":[]`) || strings.Count(state, "running") != 3 {
 		t.Errorf("after the refusals: %s", state)
 	}

@@ -42,6 +42,7 @@ func largeCluster(t *testing.T, highestHistory *atomic.Int32) string {
 		"/buckets":          {"buckets": buckets},
 		"/cluster/overview": {"epoch": 1, "members": members},
 		"/cluster/ring":     {"epoch": 1, "n": 3, "partitions": 1024, "members": members, "owners": owners},
+		"/cluster/events":   {"node": "n001", "events": []object{}},
 		"/cluster/history":  {"node": "n001", "samples": []object{}},
 	} {
 		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {

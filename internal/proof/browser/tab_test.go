@@ -16,6 +16,8 @@ import (
 	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // tab is a page of a browser. The test fails if the page writes a console message, throws, or asks another origin.
@@ -117,7 +119,7 @@ func (b *tab) numbers(selector, attribute string) (out []float64) {
 // await waits until the text of a selector contains want. The page may reload meanwhile.
 func (b *tab) await(selector, want string) {
 	b.t.Helper()
-	eventually(b.t, func() error {
+	poll.Eventually(b.t, patience, "the page shows the text", func() error {
 		got, err := chromedp.Run(b.ctx, chromedp.Evaluate[string](fmt.Sprintf("document.querySelector(%q).textContent", selector)))
 		if err != nil || !strings.Contains(got, want) {
 			page, _ := chromedp.Run(b.ctx, chromedp.Evaluate[string]("document.body.innerText"))

@@ -208,23 +208,6 @@ func TestCheckerJudgesTheLastWriter(t *testing.T) {
 	}
 }
 
-// With durability "os" and power cuts, writes may be lost, and what they replaced may be back; dots, names and
-// convergence must hold.
-func TestCheckerJudgesALossyRun(t *testing.T) {
-	stillWrong := map[Rule]bool{Invented: true, NotNone: true, Twice: true, Beside: true, DotReused: true}
-	for name, tc := range cases {
-		t.Run(name, func(t *testing.T) {
-			h := &History{Options: Options{N: 3, Lossy: true}, Operations: tc.ops}
-			h.Final.Keys = map[string]FinalKey{"b/k": {Values: tc.final}}
-			want := tc.want
-			if !stillWrong[want] {
-				want = ""
-			}
-			check(t, h, want)
-		})
-	}
-}
-
 func TestCheckerJudgesReplicas(t *testing.T) {
 	same := func(change func(r []Replica)) FinalKey {
 		r := []Replica{{Node: "n1", Primary: true, Digest: "d"}, {Node: "n2", Primary: true, Digest: "d"}, {Node: "n3", Primary: true, Digest: "d"}, {Node: "n4"}}

@@ -16,7 +16,10 @@
 //   - A read in a session sees what the session has written and read, or says that it may not.
 //   - A dot names one value for ever.
 //   - In a bucket with the lww policy one value wins, and none that is older than another one for certain.
-//   - A counter, set or document holds each change once. A removal takes what its read must see, and nothing that came later.
+//   - A counter, set or document holds each change once. A removal takes what its read must see, with the attempts that were
+//     stranded before it, and nothing that came later.
 //   - A key of a strong bucket is linearizable. Its versions grow, and a value lasts for its ttl.
+//   - A follower of a bucket has each write of a majority after a complete page, and ends with what a read shows. It is told to
+//     start over only after a Break.
 //   - In the end all replicas of a key are equal, no hint is left, and no tombstone where those are reaped.
 package checker

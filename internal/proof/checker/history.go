@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 )
@@ -13,9 +14,6 @@ import (
 type Options struct {
 	N   int      `json:"n"`             // replicas of each key
 	LWW []string `json:"lww,omitempty"` // buckets in which the last writer wins
-	// Lossy: acknowledged writes may be lost, as with durability "os" and power cuts: only what holds even then is
-	// checked.
-	Lossy bool `json:"lossy,omitempty"`
 	// Wiped: members came and went. What was not acknowledged may be gone with a copy that moved or was lost, although
 	// somebody had read it: see [History.Quiet].
 	Wiped bool `json:"wiped,omitempty"`
@@ -33,7 +31,7 @@ type Note struct {
 	Text string        `json:"text"`
 }
 
-// Loss is of the disks of some nodes, at once.
+// Loss is of the disks of some nodes, at once, or of what one disk had not synced.
 type Loss struct {
 	At    time.Duration `json:"at"`
 	Nodes int           `json:"nodes"`
@@ -43,6 +41,19 @@ type Loss struct {
 	Owners map[string]int `json:"owners,omitempty"`
 	// Region: the disks were all those of this region. Only its local writes needed them.
 	Region string `json:"region,omitempty"`
+	// PowerCut names a node with durability "os" that lost its power. Its disk kept what it held at the time Synced.
+	PowerCut string        `json:"power_cut,omitempty"`
+	Synced   time.Duration `json:"synced,omitempty"`
+}
+
+// spares reports whether a power cut cannot have taken a copy that acknowledged a write: the disk had synced it, or the node is no
+// primary of the key. That says nothing about a hint or a key that moves, because these reach other disks later.
+func (l Loss) spares(o *Operation, replicas []Replica) bool {
+	if l.PowerCut == "" || !o.Strict || o.Outcome != Acked {
+		return false
+	}
+	owns := func(r Replica) bool { return r.Primary && r.Node == l.PowerCut }
+	return o.End < l.Synced || len(replicas) > 0 && !slices.ContainsFunc(replicas, owns)
 }
 
 // of is how many of those that had to hold a write of a key were lost. A sloppy one may be with others than the owners.
@@ -69,9 +80,11 @@ type History struct {
 	Options    Options
 	Operations []*Operation
 	Strong     []*StrongOp // requests for keys of strong buckets
+	Pages      []*Page     // that followers of buckets got, in order
+	Breaks     []Break
 	Notes      []Note
 	Breaches   []Violation
-	// Losses are disks that were lost for good. Of what was acknowledged, only what nobody else need have had may be gone.
+	// Losses are lost disks and power cuts. Of what was acknowledged, only what nobody else need have had may be gone.
 	Losses []Loss
 	// Quiet are times in which one layout was in force. What was read in one of them is with members who hand it on, so that
 	// it does not vanish when others take their place, unless their disks are lost.
@@ -129,6 +142,8 @@ type line struct {
 	Options   *Options   `json:"options,omitempty"`
 	Operation *Operation `json:"operation,omitempty"`
 	Strong    *StrongOp  `json:"strong,omitempty"`
+	Page      *Page      `json:"page,omitempty"`
+	Break     *Break     `json:"break,omitempty"`
 	Note      *Note      `json:"note,omitempty"`
 	Breach    *Violation `json:"breach,omitempty"`
 	Loss      *Loss      `json:"loss,omitempty"`
@@ -151,6 +166,12 @@ func (h *History) Write(w io.Writer) error {
 	}
 	for _, o := range h.Strong {
 		lines = append(lines, line{Strong: o})
+	}
+	for _, p := range h.Pages {
+		lines = append(lines, line{Page: p})
+	}
+	for i := range h.Breaks {
+		lines = append(lines, line{Break: &h.Breaks[i]})
 	}
 	for i := range h.Breaches {
 		lines = append(lines, line{Breach: &h.Breaches[i]})
@@ -188,6 +209,10 @@ func Read(r io.Reader) (*History, error) {
 			h.Operations = append(h.Operations, l.Operation)
 		case l.Strong != nil:
 			h.Strong = append(h.Strong, l.Strong)
+		case l.Page != nil:
+			h.Pages = append(h.Pages, l.Page)
+		case l.Break != nil:
+			h.Breaks = append(h.Breaks, *l.Break)
 		case l.Note != nil:
 			h.Notes = append(h.Notes, *l.Note)
 		case l.Breach != nil:

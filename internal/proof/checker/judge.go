@@ -57,7 +57,10 @@ type keyHistory struct {
 	reads  []*Operation
 	end    *Operation // a read of all replicas, when all is over
 	open   bool       // end says nothing
+	empty  bool       // the end shows a typed key without names
 	losses []Loss
+	moved  bool      // members came and went
+	copies []Replica // in the end
 	quiet  []Span
 	skew   time.Duration
 	first  map[string]*Operation   // by Idempotency-Key: the write that was repeated
@@ -76,8 +79,8 @@ func (h *History) Judge() []Violation {
 			k = &keyHistory{
 				name: name, lww: slices.Contains(h.Options.LWW, bucket),
 				end:  &Operation{Kind: Get, Key: name, Node: "all replicas, in the end", Got: last.Values, Dots: last.Dots, Outcome: Acked},
-				open: last.Unknown, puts: map[string]*Operation{}, kills: map[string][]*Operation{},
-				losses: h.Losses, quiet: h.Quiet, skew: h.Options.Skew,
+				open: last.Unknown, empty: last.Empty, puts: map[string]*Operation{}, kills: map[string][]*Operation{},
+				losses: h.Losses, quiet: h.Quiet, skew: h.Options.Skew, moved: h.Options.Wiped, copies: last.Replicas,
 				first: map[string]*Operation{}, again: map[string][]*Operation{},
 			}
 			keys[name] = k
@@ -87,11 +90,13 @@ func (h *History) Judge() []Violation {
 	for _, o := range h.Operations {
 		of(o.name(), o.Bucket).add(o)
 	}
-	out := slices.Concat(h.Breaches, h.judgeStrong())
+	out := slices.Clone(h.Breaches)
 	for name, f := range h.Final.Keys {
 		of(name, "")
 		out = append(out, f.judge(name, h.Options.Reaped)...)
 	}
+	followed, strongReads := h.judgeFollowers(keys)
+	out = slices.Concat(out, followed, h.judgeStrong(strongReads))
 	for _, k := range keys {
 		out = append(out, k.judge(h.Options)...)
 	}
@@ -134,14 +139,11 @@ func (k *keyHistory) judge(opt Options) (out []Violation) {
 		out = append(out, k.shown(r, opt)...)
 	}
 	out = append(out, k.dots()...)
-	if opt.Lossy {
-		return out
-	}
 	if k.lww {
 		return append(out, k.winners()...)
 	}
 	if !k.open {
-		out = append(out, k.kept(opt)...)
+		out = append(out, k.kept()...)
 	}
 	for _, v := range k.end.Got {
 		if p := k.puts[v]; p != nil {
@@ -150,9 +152,16 @@ func (k *keyHistory) judge(opt Options) (out []Violation) {
 			}
 		}
 	}
+	if k.empty {
+		out = append(out, k.emptied()...)
+	}
 	for _, r := range k.reads {
 		if r.certain() {
 			out = append(out, k.certainRead(r)...)
+		}
+		// An unacknowledged delete that a session has seen may vanish with its only copy.
+		if r.Session > 0 && !r.Degraded && !opt.Wiped && len(k.losses) == 0 {
+			out = append(out, k.wentBack(r)...)
 		}
 	}
 	return out
@@ -191,7 +200,7 @@ func (k *keyHistory) shown(r *Operation, opt Options) (out []Violation) {
 			out = append(out, k.bad(Twice, "one put is there twice: %v in %v", p, r))
 		}
 	}
-	if k.lww && len(r.Got) > 1 && !opt.Lossy { // the bucket's policy may be lost, too
+	if k.lww && len(r.Got) > 1 {
 		out = append(out, k.bad(Several, "an lww bucket showed several values: %v", r))
 	}
 	for _, v := range r.Got {
@@ -242,11 +251,11 @@ func (k *keyHistory) dots() (out []Violation) {
 }
 
 // kept checks that what was acknowledged or read is still there, if nothing may have covered it.
-func (k *keyHistory) kept(opt Options) (out []Violation) {
+func (k *keyHistory) kept() (out []Violation) {
 	read := map[string]*Operation{}
 	for _, r := range k.reads {
 		for _, v := range r.Got {
-			if !opt.Wiped || k.handedOn(k.puts[v], r) {
+			if k.handedOn(k.puts[v], r) {
 				read[v] = r
 			}
 		}
@@ -268,8 +277,8 @@ func (k *keyHistory) kept(opt Options) (out []Violation) {
 
 // handedOn reports whether what a read shows of a put goes to whoever owns the key later: see [History.Quiet].
 func (k *keyHistory) handedOn(p, r *Operation) bool {
-	return p != nil && slices.ContainsFunc(k.quiet, func(s Span) bool { return s.From <= r.Start && r.End <= s.To }) &&
-		!slices.ContainsFunc(k.losses, func(l Loss) bool { return l.At >= p.Start })
+	quiet := !k.moved || slices.ContainsFunc(k.quiet, func(s Span) bool { return s.From <= r.Start && r.End <= s.To })
+	return p != nil && quiet && !slices.ContainsFunc(k.losses, func(l Loss) bool { return l.At >= p.Start })
 }
 
 // held returns an acknowledgement of a write, by which a reader must see its effect: nil is the end, when every
@@ -287,11 +296,12 @@ func (k *keyHistory) held(p, reader *Operation) *Operation {
 // same as the first request, and the quorum that x reads meets one that had acknowledged the request by then.
 func (k *keyHistory) finds(x, w *Operation) bool {
 	first := k.first[x.Idempotent]
-	if !x.Again || !x.Strict || first == nil || first.Context != x.Context {
+	if !x.Again || first == nil || first.Context != x.Context {
 		return false
 	}
 	return slices.ContainsFunc(append([]*Operation{first}, k.again[x.Idempotent]...), func(o *Operation) bool {
-		return o != x && x.meets(o) && o.Outcome == Acked && o.End < w.Start && !k.mayBeLost(o, nil)
+		meets := x.meets(o) || x.Finds > 0 && o.Primaries >= x.Finds
+		return o != x && meets && o.Outcome == Acked && o.End < w.Start && !k.mayBeLost(o, nil)
 	})
 }
 
@@ -318,13 +328,20 @@ func (k *keyHistory) another(p, w, shown *Operation) bool {
 	return is != "" && len(replaced) > 0 && !slices.Contains(replaced, is)
 }
 
-// replacedDots lists the dots by which w, and the writes that it replaced for certain, had read a value, where they are known. If all their
-// contexts came from answers to writes, it lists the dots that were read before w.
+// replacedDots lists the dots by which w, and the writes that it replaced for certain, had read a value, where they are known. If none of
+// their contexts goes back to a read, it lists the dots that were read before w.
 func (k *keyHistory) replacedDots(value string, w *Operation) (out []string) {
 	contexts := []string{w.Context}
 	for v := range k.covered(w) {
 		if p := k.puts[v]; p != nil {
 			contexts = append(contexts, p.Context)
+		}
+	}
+	for i := 0; i < len(contexts); i++ { // the answer to a write covers the context of that write
+		for _, p := range k.puts {
+			if p.Answer != "" && p.Answer == contexts[i] && !slices.Contains(contexts, p.Context) {
+				contexts = append(contexts, p.Context)
+			}
 		}
 	}
 	var before []string
@@ -347,8 +364,11 @@ func (k *keyHistory) replacedDots(value string, w *Operation) (out []string) {
 func (k *keyHistory) mayBeLost(w, before *Operation) bool {
 	lost := 0
 	for _, l := range k.losses {
-		if l.At >= w.Start && (before == nil || l.At <= before.End) {
+		if l.At >= w.Start && (before == nil || l.At <= before.End) && (k.moved || !l.spares(w, k.copies)) {
 			lost += l.of(w)
+			if before != nil && before.Client == followerClient && l.PowerCut != "" {
+				return true // the write may have lost its majority, and with it the entry that a follower needs
+			}
 		}
 	}
 	return lost > 0 && w.W <= lost
@@ -380,7 +400,7 @@ func (k *keyHistory) certainRead(r *Operation) (out []Violation) {
 func (k *keyHistory) maySupersede(p, reader *Operation) bool {
 	could := func(w *Operation) bool { return w.Outcome != None && (reader == nil || w.Start <= reader.End) } // in virtual time, much is at once
 	return slices.ContainsFunc(k.kills[p.Value], could) || slices.ContainsFunc(k.blinds, func(w *Operation) bool {
-		return could(w) && w.aimsAt(p) && (w.Outcome != Acked || p.Start < w.End)
+		return could(w) && w.aimsAt(p) && (w.mayComeLater() || p.Start < w.End)
 	})
 }
 
@@ -396,7 +416,7 @@ func (k *keyHistory) superseded(p, reader *Operation) *Operation {
 		}
 	}
 	for _, w := range k.blinds {
-		if seen(w) && w.aimsAt(p) && w.mustFind(p) && p.Outcome == Acked && !k.mayBeLost(p, w) {
+		if seen(w) && w.aimsAt(p) && k.mustFind(w, p) && p.Outcome == Acked && !k.mayBeLost(p, w) {
 			return w
 		}
 	}

@@ -89,7 +89,42 @@ func TestLostDisks(t *testing.T) {
 	}
 }
 
-// In an lww bucket, too.
+// With durability "os", a write may be gone only if power cuts can have taken all copies that acknowledged it.
+func TestPowerCuts(t *testing.T) {
+	cut := func(node string, synced, at time.Duration) Loss {
+		return Loss{At: at * time.Second, Nodes: 1, PowerCut: node, Synced: synced * time.Second}
+	}
+	replicas := []Replica{{Node: "n1", Primary: true}, {Node: "n2", Primary: true}, {Node: "n3", Primary: true}, {Node: "n4"}}
+	acked := Operation{W: 2, Strict: true}
+	for name, tc := range map[string]struct {
+		write Operation
+		cuts  []Loss
+		moved bool
+		want  Rule
+	}{
+		"no cut":                    {acked, nil, false, Lost},
+		"one of two copies":         {acked, []Loss{cut("n1", 0, 6)}, false, Lost},
+		"both copies":               {acked, []Loss{cut("n1", 0, 6), cut("n2", 0, 7)}, false, ""},
+		"before the write":          {acked, []Loss{cut("n1", 0, 1), cut("n2", 0, 1)}, false, Lost},
+		"one was synced":            {acked, []Loss{cut("n1", 0, 6), cut("n2", 4, 7)}, false, Lost},
+		"one node twice":            {acked, []Loss{cut("n1", 0, 6), cut("n1", 6, 7)}, false, Lost},
+		"one is no primary":         {acked, []Loss{cut("n1", 0, 6), cut("n4", 0, 7)}, false, Lost},
+		"it may have held a hint":   {Operation{W: 2}, []Loss{cut("n1", 0, 6), cut("n4", 0, 7)}, false, ""},
+		"a hint may have come late": {Operation{W: 2}, []Loss{cut("n1", 0, 6), cut("n2", 4, 7)}, false, ""},
+		"the key may have moved":    {acked, []Loss{cut("n1", 4, 6), cut("n4", 4, 7)}, true, ""},
+		"only read, no cut":         {with(acked, Unknown), nil, false, Vanished},
+		"only read, then a cut":     {with(acked, Unknown), []Loss{cut("n1", 0, 6)}, false, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := &History{Options: Options{N: 3, Wiped: tc.moved}, Losses: tc.cuts}
+			h.Operations = []*Operation{put("a", 2, 3, tc.write), get(4, 5, "a")}
+			h.Final.Keys = map[string]FinalKey{"b/k": {Replicas: replicas}}
+			check(t, h, tc.want)
+		})
+	}
+}
+
+// Lost disks excuse the same in an lww bucket.
 func TestLostDisksWhereTheLastWriterWins(t *testing.T) {
 	for nodes, want := range map[int]Rule{1: Lost, 2: ""} {
 		h := &History{Options: Options{N: 3, LWW: []string{"b"}}, Losses: []Loss{loss(5, nodes, nil)}, Operations: []*Operation{put("a", 1, 2, Operation{W: 2})}}

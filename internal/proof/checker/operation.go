@@ -51,10 +51,19 @@ type Operation struct {
 	Region string `json:"region,omitempty"`
 	Each   bool   `json:"each,omitempty"`
 
+	// These two describe a write with an Idempotency-Key to an lww bucket, which reads R primaries first, also with a sloppy quorum.
+	// 0: not known.
+	Primaries int `json:"primaries,omitempty"` // how many primaries have acknowledged it, at least
+	Finds     int `json:"finds,omitempty"`     // it finds an earlier attempt that this many primaries hold: N - R + 1
+
 	// Typed: the key is a counter, a set or a document. A put adds its Value, and every delete is blind.
-	Typed  bool   `json:"typed,omitempty"`
-	Only   string `json:"only,omitempty"`   // the one value that a typed delete removes; empty: all
-	Hedged bool   `json:"hedged,omitempty"` // a typed write that was sent to two nodes at once
+	Typed      bool      `json:"typed,omitempty"`
+	Only       string    `json:"only,omitempty"`       // the one value that a typed delete removes; empty: all
+	Hedged     bool      `json:"hedged,omitempty"`     // a typed write that was sent to two nodes at once
+	Overwrite  bool      `json:"overwrite,omitempty"`  // a typed delete that leaves another value: a PUT, or with Only the patch of a field
+	Increment  bool      `json:"increment,omitempty"`  // a put to a counter
+	Everywhere bool      `json:"everywhere,omitempty"` // a typed write that asked for all primaries
+	Tries      []Attempt `json:"tries,omitempty"`      // of a typed write with an Idempotency-Key
 
 	Outcome    Outcome       `json:"outcome"`
 	Start      time.Duration `json:"start"`
@@ -63,7 +72,7 @@ type Operation struct {
 	Idempotent string        `json:"idempotency,omitempty"` // the Idempotency-Key
 	Again      bool          `json:"again,omitempty"`       // the client repeats the put of this Value, which was acknowledged
 	Session    int           `json:"session,omitempty"`     // of the client; 0: none
-	Degraded   bool          `json:"degraded,omitempty"`    // a get that says that it may lack something
+	Degraded   bool          `json:"degraded,omitempty"`    // a get, or the read before a typed write, may lack something
 	Answer     string        `json:"answer,omitempty"`      // the token that was answered
 	Got        []string      `json:"got,omitempty"`         // by a get: the live values
 	Dots       []string      `json:"dots,omitempty"`        // of Got, in its order, where known
@@ -84,16 +93,10 @@ func (o *Operation) aimsAt(p *Operation) bool { return o.Only == "" || o.Only ==
 
 // meets reports whether the quorum that o reads has a replica in common with the quorum of a write.
 func (o *Operation) meets(w *Operation) bool {
-	return o.Strict && w.Strict && (w.Each || o.Region == w.Region)
-}
-
-// mustFind reports whether the read before a blind delete must show all that an acknowledged put has left, unless disks were lost.
-// Each attempt of a typed put may add its value, and one that was not acknowledged may appear at any time.
-func (o *Operation) mustFind(p *Operation) bool {
-	if p.End >= o.Start || p.Typed && (p.Attempts > 1 || p.Hedged) {
+	if o.Client == followerClient && w.W < 2 { // a follower reads a majority, whatever other strict reads do
 		return false
 	}
-	return o.meets(p) || o.Typed && o.Session > 0 && o.Session == p.Session
+	return o.Strict && w.Strict && (w.Each || o.Region == w.Region)
 }
 
 // dotOf is the dot under which a read showed a value; empty: it did not, or nobody knows.

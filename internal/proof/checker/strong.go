@@ -68,13 +68,13 @@ type register struct {
 }
 
 // judgeStrong has Porcupine search, for each key, an order of its requests that one copy would have answered alike.
-func (h *History) judgeStrong() (out []Violation) {
+func (h *History) judgeStrong(followed []*StrongOp) (out []Violation) {
 	model := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{register{}} },
 		Step: func(state, op, _ any) []any { return state.(register).step(op.(*StrongOp), &h.Options) },
 	}
 	keys := map[string][]porcupine.Operation{}
-	for _, o := range h.Strong {
+	for _, o := range slices.Concat(h.Strong, followed) {
 		end := int64(o.End)
 		if o.Unknown {
 			end = math.MaxInt64 // after all others, it is as good as never
@@ -147,8 +147,8 @@ func (r register) apply(o *StrongOp, opt *Options) (after register, ok bool) {
 	}
 	after = register{found: true, value: value, fence: r.fence, floor: r.floor}
 	if o.TTL > 0 {
-		// Clocks that are wrong may make a value last longer. Only clocks that jump may make it shorter.
-		after.from, after.until = o.Begin+o.TTL-opt.Jump-time.Millisecond, o.End+o.TTL+opt.Skew+opt.Jump+time.Millisecond
+		// A value may last longer by as much as clocks differ, jumps included. Only clocks that jump may make it shorter.
+		after.from, after.until = o.Begin+o.TTL-opt.Jump-time.Millisecond, o.End+o.TTL+opt.Skew+time.Millisecond
 		if o.Unknown {
 			after.until = math.MaxInt64
 		}

@@ -54,3 +54,16 @@ func TestStrongKeysMustBeLinearizable(t *testing.T) {
 		}
 	}
 }
+
+// A value outlasts its ttl by no more than clocks differ. Skew includes their jumps.
+func TestWrongClocksLengthenATTLByTheirDifference(t *testing.T) {
+	seen := StrongSeen{Found: true, Value: 1, Version: 256, Fence: 256}
+	for at, want := range map[time.Duration]int{7 * time.Second: 0, 9 * time.Second: 1} {
+		h := &History{Options: Options{Skew: 5 * time.Second, Jump: 2 * time.Second}}
+		h.RecordStrong(&StrongOp{Key: "b/k", Kind: Put, Number: 1, TTL: 3 * time.Second, End: time.Millisecond, StrongSeen: seen})
+		h.RecordStrong(&StrongOp{Key: "b/k", Kind: Get, Begin: at, End: at, StrongSeen: seen})
+		if got := h.Judge(); len(got) != want {
+			t.Errorf("read after %v: %v, want %d violations", at, got, want)
+		}
+	}
+}

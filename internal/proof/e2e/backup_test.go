@@ -17,6 +17,7 @@ import (
 
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/bulk"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
@@ -135,7 +136,7 @@ func TestBackupOfThreeNodesIsRestoredIntoFive(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		until(t, time.Minute, "the backup has grown", func() error {
+		poll.Eventually(t, time.Minute, "the backup has grown", func() error {
 			if info, err := os.Stat(path + ".partial"); err != nil || info.Size() <= bytes {
 				return fmt.Errorf("not yet: %s", said.String())
 			}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/torture"
 )
 
@@ -96,7 +97,7 @@ func TestBucketNChanges(t *testing.T) {
 	for i := range 100 {
 		all = append(all, fmt.Sprint("k", i*keys/100))
 	}
-	until(t, 2*time.Minute, "each key is on its owners alone", func() error {
+	poll.Eventually(t, 2*time.Minute, "each key is on its owners alone", func() error {
 		for len(all) > 0 {
 			if err := f.onOwnersAlone(elasticBucket, all[0], 3); err != nil {
 				return err

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // One node is killed: the others serve quorums at once, say clearly when they cannot, and the node comes back with
@@ -41,7 +43,7 @@ func TestKilledNodeComesBack(t *testing.T) {
 		}
 		expect(t, 200, "GET", c.url(fmt.Sprintf("/kv/b/new%d?r=2", i)), "") // stale here: repaired by this read
 	}
-	until(t, 20*time.Second, "repaired", func() error {
+	poll.Eventually(t, 20*time.Second, "repaired", func() error {
 		for i := range 50 {
 			status, body, err := try(t.Context(), "GET", c.url(fmt.Sprintf("/kv/b/new%d?r=1", i)), "")
 			if err != nil || status != 200 || body != fmt.Sprint("v", i) {
@@ -71,7 +73,7 @@ func TestAllKilledAtOnceComeBack(t *testing.T) {
 	}
 	f.start(f.nodes...)
 	f.ready(f.nodes...)
-	until(t, 60*time.Second, "one cluster", func() error {
+	poll.Eventually(t, 60*time.Second, "one cluster", func() error {
 		for _, p := range f.nodes {
 			_, body, err := try(t.Context(), "GET", p.url("/cluster/members"), "")
 			if err != nil {

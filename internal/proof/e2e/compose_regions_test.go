@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // composeRegionsStory runs docker-compose.regions.yml with the image that is there. A write reaches all regions, and one region
@@ -12,7 +14,7 @@ func composeRegionsStory(t *testing.T, c *compose) {
 	c.do(15*time.Minute, "up", "-d")
 	answers := func(want int, method string, node int, path string) {
 		t.Helper()
-		until(t, 2*time.Minute, method+" "+path, func() error {
+		poll.Eventually(t, 2*time.Minute, method+" "+path, func() error {
 			status, body, err := try(t.Context(), method, fmt.Sprint("http://127.0.0.1:", 8000+node, path), "")
 			if err == nil && status != want {
 				err = fmt.Errorf("node %d answers %d: %s", node, status, body)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // docker runs a command in the repository's root and returns its output.
@@ -141,7 +143,7 @@ func (c *compose) healthy(services ...string) {
 	if len(ids) != len(services) {
 		c.t.Fatalf("containers of %v: %v", services, ids)
 	}
-	until(c.t, 2*time.Minute, "healthy", func() error {
+	poll.Eventually(c.t, 2*time.Minute, "healthy", func() error {
 		out, err := docker(c.t, time.Minute, append([]string{"docker", "inspect", "-f", "{{.Name}}={{.State.Health.Status}}"}, ids...)...)
 		if err != nil || strings.Count(out, "=healthy\n") != len(ids) {
 			return fmt.Errorf("%v: %s %v", services, out, err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // memoryGroup makes a control group whose processes may have so much memory, as those of a container, and returns the
@@ -28,7 +29,7 @@ func memoryGroup(t *testing.T, name string, limit int64) (procs string, err erro
 		return "", fmt.Errorf("a control group: %w", err)
 	}
 	t.Cleanup(func() { // when its processes have been reaped
-		until(t, 30*time.Second, "removed the control group", func() error { return os.Remove(group) })
+		poll.Eventually(t, 30*time.Second, "removed the control group", func() error { return os.Remove(group) })
 	})
 	if err := os.WriteFile(filepath.Join(group, file), []byte(strconv.FormatInt(limit, 10)), 0o644); err != nil {
 		return "", fmt.Errorf("a limit of its memory: %w", err)

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // TestCommands runs the client commands against real nodes.
@@ -68,7 +70,7 @@ func loadAndResume(t *testing.T, f *flock, env []string) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	until(t, 30*time.Second, "some records are loaded", func() error {
+	poll.Eventually(t, 30*time.Second, "some records are loaded", func() error {
 		if status, body, err := try(t.Context(), "GET", f.nodes[1].url("/kv/load?limit=1"), ""); err != nil || !strings.Contains(body, `"0`) {
 			return fmt.Errorf("%d %s %w", status, body, err)
 		}

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // keyOwned finds a key of the bucket of which every one of in, and none of out, is a primary.
@@ -58,7 +60,7 @@ func alive(t *testing.T, p *process) (names []string, err error) {
 func judged(t *testing.T, nodes []*process, names ...string) {
 	t.Helper()
 	for _, p := range nodes {
-		until(t, 60*time.Second, fmt.Sprintf("%s sees %v alive", p.name, names), func() error {
+		poll.Eventually(t, 60*time.Second, fmt.Sprintf("%s sees %v alive", p.name, names), func() error {
 			got, err := alive(t, p)
 			if err == nil && !slices.Equal(got, names) {
 				err = fmt.Errorf("%v", got)
@@ -74,7 +76,7 @@ func freeze(t *testing.T, p *process) {
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	until(t, 10*time.Second, p.name+" stands still", func() error {
+	poll.Eventually(t, 10*time.Second, p.name+" stands still", func() error {
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.PID()))
 		for _, file := range threads {
 			b, err := os.ReadFile(file)
@@ -148,7 +150,7 @@ func TestContractWithNodesDown(t *testing.T) {
 	judged(t, f.nodes, "n1", "n2", "n3", "n4", "n5")
 	for _, p := range f.nodes {
 		for _, bucket := range []string{"late", "later"} {
-			until(t, 30*time.Second, p.name+" has the properties", func() error {
+			poll.Eventually(t, 30*time.Second, p.name+" has the properties", func() error {
 				if got := want(t, 200, "GET", p.url("/buckets/"+bucket), "").body; !strings.Contains(got, `"conflict":"lww"`) {
 					return fmt.Errorf("%s", got)
 				}
@@ -156,7 +158,7 @@ func TestContractWithNodesDown(t *testing.T) {
 			})
 		}
 		// A node that wakes up may doubt others for a moment.
-		until(t, 30*time.Second, p.name+" reads all replicas", func() error {
+		poll.Eventually(t, 30*time.Second, p.name+" reads all replicas", func() error {
 			if got := send(t, "GET", p.url(one+"?r=3"), ""); got.status != 200 || got.body != "new" {
 				return fmt.Errorf("%d %s", got.status, got.body)
 			}

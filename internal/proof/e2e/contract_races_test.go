@@ -225,7 +225,7 @@ func connections(t *testing.T, f *flock) {
 func methods(t *testing.T, f *flock) {
 	p := f.nodes[0]
 	for path, allow := range map[string]string{
-		"/kv/m/k": "DELETE, GET, HEAD, PATCH, POST, PUT", "/kv/m": "GET, HEAD, POST", "/batch": "POST", "/buckets": "GET, HEAD",
+		"/kv/m/k": "DELETE, GET, HEAD, PATCH, POST, PUT", "/kv/m": "DELETE, GET, HEAD, POST", "/batch": "POST", "/buckets": "GET, HEAD",
 		"/buckets/m": "DELETE, GET, HEAD, PUT", "/cluster/members": "GET, HEAD", "/metrics": "GET, HEAD", "/readyz": "GET, HEAD",
 	} {
 		for _, method := range []string{"OPTIONS"} {

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // answer is all of an HTTP answer.
@@ -390,7 +392,7 @@ func expiry(t *testing.T, f *flock) {
 	}
 	for i, p := range f.nodes {
 		var gone answer
-		until(t, 20*time.Second, "expired", func() error {
+		poll.Eventually(t, 20*time.Second, "expired", func() error {
 			if gone = send(t, "GET", p.url(fmt.Sprintf("/kv/ttl/%d", i)), ""); gone.status != 404 {
 				return fmt.Errorf("%d", gone.status)
 			}
@@ -399,13 +401,13 @@ func expiry(t *testing.T, f *flock) {
 		if gone.context() == "" {
 			t.Errorf("expired: %v", gone.header)
 		}
-		until(t, 20*time.Second, "left out of the listing", func() error {
+		poll.Eventually(t, 20*time.Second, "left out of the listing", func() error {
 			if got := want(t, 200, "GET", p.url("/kv/ttl"), "").body; got != `{"keys":["keep0","keep1","keep2","keep3","keep4"]}`+"\n" {
 				return fmt.Errorf("%s", got)
 			}
 			return nil
 		})
-		until(t, 20*time.Second, "alone", func() error {
+		poll.Eventually(t, 20*time.Second, "alone", func() error {
 			got := send(t, "GET", p.url(fmt.Sprintf("/kv/ttl-one/%d", i)), "")
 			if got.status != 200 || got.body != "beside it" || got.header.Get("Dunlin-Siblings") != "" {
 				return fmt.Errorf("%d %v %s", got.status, got.header, got.body)

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // 64 clients increment one key through three nodes, in turn, and repeat each request until it is acknowledged. One node after
@@ -22,7 +24,7 @@ func TestAHotCounterIsExactThroughKills(t *testing.T) {
 	f := newFlock(t, 3)
 	f.start(f.nodes...)
 	f.ready(f.nodes...)
-	until(t, time.Minute, "all nodes know the bucket's type", func() error {
+	poll.Eventually(t, time.Minute, "all nodes know the bucket's type", func() error {
 		status, body, err := try(t.Context(), "PUT", f.nodes[0].url("/buckets/views"), `{"type":"counter"}`)
 		if err == nil && status != http.StatusOK {
 			err = fmt.Errorf("%d %s", status, body)
@@ -57,7 +59,7 @@ func TestAHotCounterIsExactThroughKills(t *testing.T) {
 	}
 	progress := func() {
 		goal := acked.Load() + between
-		until(t, 2*time.Minute, "the clients make progress", func() error {
+		poll.Eventually(t, 2*time.Minute, "the clients make progress", func() error {
 			if n := acked.Load(); n < goal && ctx.Err() == nil {
 				return fmt.Errorf("%d of %d increments", n, goal)
 			}
@@ -79,7 +81,7 @@ func TestAHotCounterIsExactThroughKills(t *testing.T) {
 	all.Wait()
 
 	var count string
-	until(t, time.Minute, "all replicas answer", func() error {
+	poll.Eventually(t, time.Minute, "all replicas answer", func() error {
 		status, body, err := try(t.Context(), "GET", f.nodes[0].url("/kv/views/home?r=all"), "")
 		if count = strings.TrimSpace(body); err == nil && status != http.StatusOK {
 			err = fmt.Errorf("%d %s", status, body)

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // dev is a running "dunlin dev".
@@ -37,7 +39,7 @@ func startDev(t *testing.T, dir string, base int, args ...string) *dev {
 	}
 	go func() { d.done <- d.cmd.Wait() }()
 	t.Cleanup(func() { _ = d.cmd.Process.Signal(syscall.SIGTERM) })
-	until(t, 60*time.Second, "dev says how to stop", func() error {
+	poll.Eventually(t, 60*time.Second, "dev says how to stop", func() error {
 		select {
 		case err := <-d.done:
 			t.Fatalf("dev ended: %v\n%s", err, d.stdout.String())
@@ -114,7 +116,7 @@ func TestDevTour(t *testing.T) {
 	if err := syscall.Kill(id, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	until(t, 10*time.Second, "dev tells that n3 ended", func() error {
+	poll.Eventually(t, 10*time.Second, "dev tells that n3 ended", func() error {
 		if out := d.stdout.String(); !strings.Contains(out[strings.Index(out, "Ctrl-C"):], "n3") {
 			return errors.New(out)
 		}
@@ -124,7 +126,7 @@ func TestDevTour(t *testing.T) {
 	if _, err := io.WriteString(d.stdin, "n3\n"); err != nil {
 		t.Fatal(err)
 	}
-	until(t, 30*time.Second, "n3 is back", func() error {
+	poll.Eventually(t, 30*time.Second, "n3 is back", func() error {
 		status, body, err := try(t.Context(), "GET", n3+"/readyz", "")
 		if err == nil && status != 200 {
 			err = errors.New(body)

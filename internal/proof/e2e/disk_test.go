@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/replica"
 
 	"golang.org/x/sys/unix"
@@ -98,7 +99,7 @@ func TestDiskFull(t *testing.T) {
 		}
 	}
 	for _, p := range f.nodes {
-		until(t, 60e9, p.name+" takes writes again", func() error {
+		poll.Eventually(t, 60e9, p.name+" takes writes again", func() error {
 			if a := send(t, "PUT", p.url("/kv/disk/again-"+p.name+"?w=3&timeout=20s"), "v"); a.status != 204 {
 				return fmt.Errorf("%d %s", a.status, a.body)
 			}
@@ -186,7 +187,7 @@ func TestCrashImage(t *testing.T) {
 	f := running(t, 3)
 	p := f.nodes[0]
 	load := newLoad(t, f)
-	until(t, 60e9, "loaded", func() error {
+	poll.Eventually(t, 60e9, "loaded", func() error {
 		if n := len(load.acked()); n < 1500 {
 			return fmt.Errorf("%d writes", n)
 		}
@@ -202,7 +203,7 @@ func TestCrashImage(t *testing.T) {
 	if err := p.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	until(t, 60e9, "loaded further", func() error {
+	poll.Eventually(t, 60e9, "loaded further", func() error {
 		if n := len(load.acked()); n < len(before)+200 {
 			return fmt.Errorf("%d writes", n)
 		}
@@ -219,7 +220,7 @@ func TestCrashImage(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.start(p)
-	until(t, 60e9, "the others refuse the copy", func() error {
+	poll.Eventually(t, 60e9, "the others refuse the copy", func() error {
 		_, body, err := try(t.Context(), "GET", p.url("/readyz"), "")
 		if err == nil && !strings.Contains(body, "rolled back") {
 			err = errors.New(body)

@@ -5,6 +5,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // With --durability os a node that was killed may have lost what it acknowledged, as far as it can tell. It counts in
@@ -30,7 +32,7 @@ func TestKilledWithoutFsyncCountsAgainAfterExchanges(t *testing.T) {
 		f.start(killed...)
 		f.ready(f.nodes...)
 		start := time.Now()
-		until(t, 90*time.Second, "every replica counts again", func() error {
+		poll.Eventually(t, 90*time.Second, "every replica counts again", func() error {
 			for i := range 50 {
 				status, body, err := try(t.Context(), "GET", f.nodes[i%3].url(fmt.Sprintf("/kv/b/k%d?r=3", i)), "")
 				if err == nil && (status != 200 || body != fmt.Sprint("v", i)) {

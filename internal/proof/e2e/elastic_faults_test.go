@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/torture"
 )
 
@@ -39,7 +40,7 @@ func (f *flock) allThere(keys int, nodes ...*process) {
 // changing waits until a node knows of so many live epochs.
 func (f *flock) changing(p *process, epochs int) {
 	f.t.Helper()
-	until(f.t, time.Minute, fmt.Sprintf("%s knows %d live epochs", p.name, epochs), func() error {
+	poll.Eventually(f.t, time.Minute, fmt.Sprintf("%s knows %d live epochs", p.name, epochs), func() error {
 		var tr struct {
 			Live []int `json:"live_epochs"`
 		}
@@ -218,7 +219,7 @@ func TestFrozenAcrossEpochs(t *testing.T) {
 	<-time.After(500 * time.Millisecond)
 	f.freeze(frozen)
 	for _, change := range []string{"remove/n3?timeout=5s", "update/n2?weight=2&timeout=5s"} { // the second waits for the first
-		until(t, time.Minute, change, func() error {
+		poll.Eventually(t, time.Minute, change, func() error {
 			status, body, err := try(t.Context(), "POST", first.url("/cluster/"+change), "")
 			if err == nil && status != 202 {
 				err = errors.New(body)
@@ -229,7 +230,7 @@ func TestFrozenAcrossEpochs(t *testing.T) {
 	f.settledAt(4, staying...)
 	step("it was removed, and another epoch is through")
 	f.thaw(frozen)
-	until(t, time.Minute, "it knows that it was removed", func() error {
+	poll.Eventually(t, time.Minute, "it knows that it was removed", func() error {
 		_, body, err := try(t.Context(), "GET", frozen.url("/readyz"), "")
 		if err == nil && !strings.Contains(body, "removed from the cluster") {
 			err = errors.New(body)

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/torture"
 )
 
@@ -57,7 +58,7 @@ type transfers struct {
 // settledAt waits until the nodes go by one epoch alone, with so many members.
 func (f *flock) settledAt(members int, nodes ...*process) {
 	f.t.Helper()
-	until(f.t, 2*time.Minute, fmt.Sprintf("%d members and no change under way", members), func() error {
+	poll.Eventually(f.t, 2*time.Minute, fmt.Sprintf("%d members and no change under way", members), func() error {
 		for _, p := range nodes {
 			var tr transfers
 			if err := fetch(f.t, p.url("/cluster/transfers"), &tr); err != nil {
@@ -103,7 +104,7 @@ func (f *flock) strikesAtMost(rnd *rand.Rand, most int, nodes []*process, throug
 			f.signal(p, syscall.SIGKILL)
 			<-time.After(time.Duration(rnd.IntN(300)) * time.Millisecond)
 			f.start(p)
-			until(f.t, time.Minute, p.name+" is ready or has left", func() error {
+			poll.Eventually(f.t, time.Minute, p.name+" is ready or has left", func() error {
 				status, body, err := try(f.t.Context(), "GET", p.url("/readyz"), "")
 				if err == nil && status != 200 && !strings.Contains(body, "has left the cluster") {
 					err = errors.New(body)
@@ -163,7 +164,7 @@ func TestElastic(t *testing.T) {
 		c.use(f.nodes[:i]...)
 		expect(t, 202, "POST", f.nodes[0].url("/cluster/leave/"+f.nodes[i].name), "")
 		step(f.nodes[i].name+" leaves", i, f.nodes[:i], f.nodes[:i+1])
-		until(t, time.Minute, "it knows that it has left", func() error {
+		poll.Eventually(t, time.Minute, "it knows that it has left", func() error {
 			_, body, err := try(t.Context(), "GET", f.nodes[i].url("/readyz"), "")
 			if err == nil && !strings.Contains(body, "has left the cluster") {
 				err = errors.New(body)
@@ -200,7 +201,7 @@ func TestWipedNodeIsReplaced(t *testing.T) {
 	wiped.dir += "-new"
 	wiped.set("DUNLIN_DATA", wiped.dir)
 	f.start(wiped)
-	until(t, time.Minute, "the new node says what to do", func() error {
+	poll.Eventually(t, time.Minute, "the new node says what to do", func() error {
 		_, body, err := try(t.Context(), "GET", wiped.url("/readyz"), "")
 		if err == nil && !strings.Contains(body, "dunlin replace n2") {
 			err = errors.New(body)
@@ -214,7 +215,7 @@ func TestWipedNodeIsReplaced(t *testing.T) {
 	expect(t, 202, "POST", f.nodes[2].url("/cluster/replace/n2"), "")
 	f.settledAt(3, f.nodes...)
 	f.ready(f.nodes...)
-	until(t, time.Minute, "every replica holds the same", func() error { return quiet(f) })
+	poll.Eventually(t, time.Minute, "every replica holds the same", func() error { return quiet(f) })
 	for i := range keys {
 		for _, kv := range []string{fmt.Sprint("k", i, " v", i), fmt.Sprint("late", i, " w", i)} {
 			key, value, _ := strings.Cut(kv, " ")

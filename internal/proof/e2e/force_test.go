@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // forcePlan is what a forced removal would lose.
@@ -26,7 +28,7 @@ func (f *flock) dunlin(args ...string) (string, error) {
 // saysNotReady waits until a node is not ready and says all of some words.
 func (f *flock) saysNotReady(p *process, words ...string) {
 	f.t.Helper()
-	until(f.t, time.Minute, p.name+" says why it is out of service", func() error {
+	poll.Eventually(f.t, time.Minute, p.name+" says why it is out of service", func() error {
 		status, body, err := try(f.t.Context(), "GET", p.url("/readyz"), "")
 		if err != nil {
 			return err
@@ -60,7 +62,7 @@ func TestForcedRemoval(t *testing.T) {
 		f.signal(p, syscall.SIGKILL)
 	}
 	url0 := left[0].url("")
-	until(t, time.Minute, "the dead are seen to be dead", func() error {
+	poll.Eventually(t, time.Minute, "the dead are seen to be dead", func() error {
 		var doc struct {
 			Members []struct {
 				Name  string
@@ -208,7 +210,7 @@ func TestTwoForcedSides(t *testing.T) {
 	sides := [][]*process{l.nodes[:2], l.nodes[2:]}
 	names := []string{"n3,n4", "n1,n2"} // that each gives up
 	for i, side := range sides {
-		until(t, time.Minute, "both nodes see the other side as down", func() error {
+		poll.Eventually(t, time.Minute, "both nodes see the other side as down", func() error {
 			var plan forcePlan
 			if err := fetch(t, side[0].url("/cluster/plan?force=true&action=remove&node="+url.QueryEscape(names[i])), &plan); err != nil {
 				return err
@@ -227,7 +229,7 @@ func TestTwoForcedSides(t *testing.T) {
 	l.heal()
 	for i, side := range sides {
 		for _, p := range side {
-			until(t, time.Minute, p.name+" says that there are two sides", func() error {
+			poll.Eventually(t, time.Minute, p.name+" says that there are two sides", func() error {
 				status, body, err := try(t.Context(), "GET", p.url("/readyz"), "")
 				if err == nil && (status != 200 || !strings.Contains(body, "two sides were forced apart")) {
 					err = fmt.Errorf("%d %s", status, body)

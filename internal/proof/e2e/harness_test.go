@@ -18,24 +18,24 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
-// binary is the program under test, built once.
-var binary string
+// binary is the program under test. It is built once, unless DUNLIN_E2E_PROGRAM has the absolute path of a file named dunlin.
+var binary = os.Getenv("DUNLIN_E2E_PROGRAM")
 
 func TestMain(m *testing.M) {
+	if binary != "" {
+		os.Exit(m.Run())
+	}
 	dir, err := os.MkdirTemp("", "dunlin-e2e-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	binary = filepath.Join(dir, "dunlin")
-	args := []string{"build", "-o", binary}
-	if os.Getenv("DUNLIN_E2E_RACE") != "" {
-		args = append(args, "-race")
-	}
-	build := exec.Command("go", append(args, "github.com/dunlindb/dunlin/cmd/dunlin")...)
+	build := exec.Command("go", "build", "-o", binary, "github.com/dunlindb/dunlin/cmd/dunlin")
 	build.Stderr = os.Stderr
 	if err := build.Run(); err != nil {
 		fmt.Fprintln(os.Stderr, "building the program:", err)
@@ -177,7 +177,7 @@ func (f *flock) signal(p *process, s syscall.Signal) {
 func (f *flock) ready(nodes ...*process) {
 	f.t.Helper()
 	for _, p := range nodes {
-		until(f.t, 60*time.Second, p.name+" is ready", func() error {
+		poll.Eventually(f.t, 60*time.Second, p.name+" is ready", func() error {
 			status, body, err := try(f.t.Context(), "GET", p.url("/readyz"), "")
 			if err == nil && status != 200 {
 				err = errors.New(body)
@@ -191,22 +191,6 @@ func (f *flock) ready(nodes ...*process) {
 func (p *process) url(path string) string {
 	user, _ := p.user.Load().(string)
 	return "http://" + user + p.http + path
-}
-
-// until waits for a condition, which says why it does not hold yet.
-func until(t *testing.T, limit time.Duration, what string, f func() error) {
-	t.Helper()
-	deadline := time.Now().Add(limit)
-	for {
-		err := f()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("after %v, not %s: %v", limit, what, err)
-		}
-		<-time.After(50 * time.Millisecond)
-	}
 }
 
 func try(ctx context.Context, method, url, body string) (int, string, error) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // With the files of dunlin cert, nodes serve HTTPS to curl, to the commands and to the Go client. Another dunlin cert renews the
@@ -100,7 +101,7 @@ func TestHTTPS(t *testing.T) {
 	}
 	before := serial()
 	cert()
-	until(t, time.Minute, "renewed the certificate", func() error {
+	poll.Eventually(t, time.Minute, "renewed the certificate", func() error {
 		for i := range 2 * len(urls) {
 			if o, err := clients[i%2].Bucket("b").Get(t.Context(), "k", client.Read{}); err != nil || len(o.Siblings) != 1 {
 				t.Errorf("client %d: %+v, %v", i%2, o, err)

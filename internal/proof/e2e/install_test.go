@@ -54,7 +54,8 @@ func TestSourceArchiveHasTheCommit(t *testing.T) {
 // testdata/package.sh there.
 func TestPackage(t *testing.T) {
 	heavy(t)
-	missing := errors.Join(installed("systemd-nspawn"), installed("mmdebstrap"), installed("make"))
+	missing := errors.Join(installed("systemd-nspawn"), installed("mmdebstrap"), installed("make"), installed("npm"), installed("tsc"),
+		exec.Command(python, "-c", "import build, setuptools, wheel").Run())
 	if os.Geteuid() != 0 {
 		missing = errors.New("only root can boot a container")
 	}

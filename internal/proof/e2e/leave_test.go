@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // With DUNLIN_LEAVE_ON_STOP a SIGTERM makes the node leave, and exit code 0 says that its disk is not needed any more. A
@@ -39,7 +41,7 @@ func TestLeaveOnStop(t *testing.T) {
 	if err := last.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
-	until(t, 30*time.Second, "it says what it does", func() error {
+	poll.Eventually(t, 30*time.Second, "it says what it does", func() error {
 		b, err := os.ReadFile(f.log.Name())
 		if err == nil && !strings.Contains(string(b), "a second signal ends at once\" node=n3") {
 			err = errors.New("nothing in the log")

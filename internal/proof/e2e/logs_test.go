@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // Every line of a JSON log can be read by programs: it names its node once, and holds no list of bytes and no bare
@@ -24,7 +26,7 @@ func TestLogsInJSON(t *testing.T) {
 	f.start(n1, n2)
 	f.ready(n1, n2)
 	f.signal(n2, syscall.SIGKILL)
-	until(t, 60*time.Second, "n1 complains about its peer", func() error {
+	poll.Eventually(t, 60*time.Second, "n1 complains about its peer", func() error {
 		if log, err := os.ReadFile(f.log.Name()); err != nil || !bytes.Contains(log, []byte(`"peer":"`)) {
 			return errors.Join(err, errors.New("it does not"))
 		}

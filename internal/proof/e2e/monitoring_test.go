@@ -9,11 +9,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // A real Prometheus scrapes two regions by HTTPS and with a token, using the files of dunlin monitoring. The rules load, each query of the
@@ -56,8 +59,9 @@ func TestPrometheus(t *testing.T) {
 	prom := startPrometheus(t, dir)
 
 	f.nodes[0].user.Store("ada:" + strings.TrimSpace(command("user", "add", "ada", "--write", "b")) + "@")
-	for _, query := range dashboardQueries(t, fileText(t, dir+"/grafana/dashboards/dunlin.json")) {
-		until(t, 3*time.Minute, "data for "+query, func() error {
+	queries := dashboardQueries(t, fileText(t, dir+"/grafana/dashboards/dunlin.json"))
+	for _, query := range queries {
+		poll.Eventually(t, 3*time.Minute, "data for "+query, func() error {
 			// Rates and quantiles need writes. Without replace, the key would be full after 100 of them.
 			if status, body, err := try(t.Context(), "PUT", f.nodes[0].url("/kv/b/k?replace=true"), "value"); err != nil || status != 204 {
 				return fmt.Errorf("PUT: %d %s %v", status, body, err)
@@ -67,18 +71,21 @@ func TestPrometheus(t *testing.T) {
 		})
 	}
 	rules := strings.Count(fileText(t, dir+"/dunlin-rules.yml"), "- alert:")
-	until(t, time.Minute, "all rules evaluated", func() error {
+	poll.Eventually(t, time.Minute, "all rules evaluated", func() error {
 		_, body, err := try(t.Context(), "GET", prom.url+"/api/v1/rules", "")
 		if healthy := strings.Count(body, `"health":"ok"`); err == nil && healthy != rules {
 			return fmt.Errorf("%d of %d: %s", healthy, rules, body)
 		}
 		return err
 	})
+	readyShare := queries[slices.IndexFunc(queries, func(q string) bool { return strings.Contains(q, "sum(dunlin_cluster_ready") })]
+	prom.await(readyShare, 1)
 	prom.await("sum(dunlin_storage_keys)", 4)
 	prom.await("count(dunlin_peer_rtt_seconds)", 4*3)
 	prom.await("count(dunlin_cluster_underreplicated_partitions == 0)", 4)
 
 	f.signal(f.nodes[3], syscall.SIGKILL)
+	prom.await(readyShare, 0.75)
 	prom.await("count(dunlin_cluster_underreplicated_partitions == 1024)", 3)
 	prom.await(`count(ALERTS{alertname=~"DunlinUnderReplicated|DunlinNodeDown"})`, 2)
 	if status := command("status"); !strings.Contains(status, "under-replicated: 1024 of 1024 partitions; no answer from n4\n") {
@@ -177,7 +184,7 @@ func (p prometheusServer) first(query string) (float64, error) {
 
 func (p prometheusServer) await(query string, want float64) {
 	p.t.Helper()
-	until(p.t, 3*time.Minute, fmt.Sprintf("%s = %v", query, want), func() error {
+	poll.Eventually(p.t, 3*time.Minute, fmt.Sprintf("%s = %v", query, want), func() error {
 		got, err := p.first(query)
 		if err == nil && got != want {
 			return fmt.Errorf("it is %v", got)

@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // twoNetworks is a lab whose machines have a first address that leads nowhere, and a second and third one (IPv4 and IPv6) that
@@ -39,7 +41,7 @@ func TestFoundingWithTwoNetworks(t *testing.T) {
 			l.ready(l.nodes...)
 			awaitAnswer(t, l.nodes[0], "/cluster/members", `"`+seed(l, 3)+`:8100"`)
 			for i := range 20 { // some of the keys are n4's
-				until(t, time.Minute, "stored by all primaries", func() error {
+				poll.Eventually(t, time.Minute, "stored by all primaries", func() error {
 					status, body, err := try(t.Context(), "PUT", l.nodes[0].url(fmt.Sprintf("/kv/b/k%d?w=3&pw=3", i)), "x")
 					if status != http.StatusNoContent {
 						return fmt.Errorf("%d %s %v", status, body, err)
@@ -71,7 +73,7 @@ func TestAWrongAddressIsReported(t *testing.T) {
 
 func awaitAnswer(t *testing.T, p *process, path, part string) {
 	t.Helper()
-	until(t, 2*time.Minute, p.name+" answers "+path+" with "+part, func() error {
+	poll.Eventually(t, 2*time.Minute, p.name+" answers "+path+" with "+part, func() error {
 		if _, body, err := try(t.Context(), "GET", p.url(path), ""); !strings.Contains(body, part) {
 			return fmt.Errorf("%s %v", body, err)
 		}

@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // packageIndex writes every record of the machine's Debian package index as NDJSON, one record a package name, and
@@ -95,7 +97,7 @@ func TestLoadPackageIndexWhileANodeIsKilled(t *testing.T) {
 
 	// Kill when a third is acknowledged.
 	victim := f.nodes[1]
-	until(t, 2*time.Minute, "a third of the records are acknowledged", func() error {
+	poll.Eventually(t, 2*time.Minute, "a third of the records are acknowledged", func() error {
 		b, err := os.ReadFile(acked)
 		if n := bytes.Count(b, []byte("\n")); err == nil && n < len(texts)/3 {
 			err = fmt.Errorf("%d of %d", n, len(texts))

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // proxied is a laboratory of three nodes, before which tests put the manual's proxies.
@@ -31,7 +33,9 @@ func TestProxiesUnderFaults(t *testing.T) {
 		c.nodes = append(c.nodes, fmt.Sprintf("127.0.0.1:%d", base+1+i))
 	}
 	for bucket, properties := range map[string]string{"views": `{"type":"counter"}`, "bank": `{"consistency":"strong"}`} {
-		until(t, time.Minute, "the bucket exists", func() error { return answers(t, 200, "PUT", c.url(0, "/buckets/"+bucket), properties) })
+		poll.Eventually(t, time.Minute, "the bucket exists", func() error {
+			return answers(t, 200, "PUT", c.url(0, "/buckets/"+bucket), properties)
+		})
 	}
 	want(t, 204, "PUT", c.url(0, "/kv/demo/k?w=3"), "v")
 	t.Run("weak ETags", c.weakETags)
@@ -54,8 +58,12 @@ func answers(t *testing.T, status int, method, url, body string) error {
 // behind starts both proxies, which know of no earlier fault, and then causes the fault. It runs check for each proxy.
 func (c proxied) behind(t *testing.T, nodes []string, fault string, check func(t *testing.T, proxy, base string)) {
 	for i := range c.nodes {
-		until(t, time.Minute, "the node is well", func() error { return answers(t, 200, "GET", c.url(i, "/kv/demo/k?r=3&pr=3"), "") })
-		until(t, time.Minute, "the node has a quorum", func() error { return answers(t, 200, "GET", c.url(i, "/readyz?quorum=true"), "") })
+		poll.Eventually(t, time.Minute, "the node is well", func() error {
+			return answers(t, 200, "GET", c.url(i, "/kv/demo/k?r=3&pr=3"), "")
+		})
+		poll.Eventually(t, time.Minute, "the node has a quorum", func() error {
+			return answers(t, 200, "GET", c.url(i, "/readyz?quorum=true"), "")
+		})
 	}
 	bases := map[string]string{"nginx": startNginx(t, nodes, false), "HAProxy": startHAProxy(t, nodes)}
 	if fault != "" {
@@ -82,7 +90,7 @@ func round(t *testing.T, base, counter string) {
 func (c proxied) wantCount(t *testing.T, counter string, count int) {
 	t.Helper()
 	all := c.url(0, counter+"?r=3&pr=3")
-	until(t, time.Minute, "all replicas answer", func() error { return answers(t, 200, "GET", all, "") })
+	poll.Eventually(t, time.Minute, "all replicas answer", func() error { return answers(t, 200, "GET", all, "") })
 	if got := strings.TrimSpace(expect(t, 200, "GET", all, "")); got != fmt.Sprint(count) {
 		t.Errorf("%s is %s, want %d", counter, got, count)
 	}
@@ -93,7 +101,9 @@ func (c proxied) cutOff(t *testing.T) {
 		for range 5 {
 			round(t, base, "/kv/views/cut")
 		}
-		until(t, time.Minute, "n3 knows of the cut", func() error { return answers(t, 503, "GET", c.url(2, "/readyz?quorum=true"), "") })
+		poll.Eventually(t, time.Minute, "n3 knows of the cut", func() error {
+			return answers(t, 503, "GET", c.url(2, "/readyz?quorum=true"), "")
+		})
 		for range 5 {
 			round(t, base, "/kv/views/cut")
 		}
@@ -106,7 +116,7 @@ func (c proxied) cutOff(t *testing.T) {
 func (c proxied) frozen(t *testing.T) {
 	c.behind(t, c.nodes, "/nodes/n3/freeze", func(t *testing.T, _, base string) {
 		round(t, base, "/kv/views/frozen")
-		until(t, time.Minute, "the proxy has left n3", func() error {
+		poll.Eventually(t, time.Minute, "the proxy has left n3", func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // less than the proxy waits for n3
 			defer cancel()
 			for range 6 {
@@ -121,7 +131,7 @@ func (c proxied) frozen(t *testing.T) {
 		}
 	})
 	expect(t, 200, "POST", c.lab+"/nodes/n3/thaw", "")
-	until(t, time.Minute, "n3 has dropped a write of each proxy", func() error {
+	poll.Eventually(t, time.Minute, "n3 has dropped a write of each proxy", func() error {
 		_, metrics, err := try(t.Context(), "GET", c.url(2, "/metrics"), "")
 		_, rest, _ := strings.Cut(metrics, "\ndunlin_http_abandoned_writes_total ")
 		if count, _, _ := strings.Cut(rest, "\n"); err == nil && (count == "0" || count == "1") {
@@ -145,7 +155,7 @@ func (c proxied) killed(t *testing.T) {
 		if err := killSecond(); err != nil {
 			t.Fatal(err)
 		}
-		until(t, time.Minute, "the proxy passes on that n1 has no quorum", func() error {
+		poll.Eventually(t, time.Minute, "the proxy passes on that n1 has no quorum", func() error {
 			_, text, err := try(t.Context(), "GET", base+"/readyz", "")
 			if err == nil && !strings.Contains(text, "degraded: no quorum") {
 				err = errors.New(text)

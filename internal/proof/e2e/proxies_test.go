@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // python is the interpreter for which Debian installs requests.
@@ -47,6 +48,7 @@ func TestProxies(t *testing.T) {
 			t.Run("Go", func(t *testing.T) { goClientThrough(t, base) })
 			t.Run("kv put", func(t *testing.T) { manyPutsThrough(t, base) })
 			t.Run("load", func(t *testing.T) { loadThrough(t, base) })
+			t.Run("follow", func(t *testing.T) { followThrough(t, base) })
 		})
 	}
 }
@@ -123,7 +125,7 @@ func startProxy(t *testing.T, base string, cmd *exec.Cmd) {
 			t.Logf("the log of the proxy:\n%s", log.String())
 		}
 	})
-	until(t, 30*time.Second, "the proxy serves", func() error {
+	poll.Eventually(t, 30*time.Second, "the proxy serves", func() error {
 		status, body, err := try(t.Context(), "GET", base+"/readyz", "")
 		if err == nil && status != 200 {
 			err = errors.New(body)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // An operator secures a running cluster of the first release, which has no secret, while clients work, as the manual says: three times
@@ -95,7 +97,7 @@ func (u *upgrade) anonymous() (counts string) {
 func (u *upgrade) awaitWeakLinks(p *process, nodes int) {
 	u.t.Helper()
 	line := fmt.Sprintf("\ndunlin_cluster_weak_links %d\n", nodes)
-	until(u.t, time.Minute, fmt.Sprintf("%s has %d weak links", p.name, nodes), func() error {
+	poll.Eventually(u.t, time.Minute, fmt.Sprintf("%s has %d weak links", p.name, nodes), func() error {
 		_, metrics, err := try(u.t.Context(), "GET", p.url("/metrics"), "")
 		if err == nil && !strings.Contains(metrics, line) {
 			err = fmt.Errorf("it does not say%s", line)

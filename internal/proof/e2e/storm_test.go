@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
@@ -139,7 +140,7 @@ func (s *storm) leave() {
 	p := s.members[i]
 	s.t.Logf("%s: %s leaves", clock(), p.name)
 	s.members = slices.Delete(s.members, i, i+1)
-	until(s.t, time.Minute, p.name+" may leave", func() error { // not while it seems dead after the latest fault
+	poll.Eventually(s.t, time.Minute, p.name+" may leave", func() error { // not while it seems dead after the latest fault
 		status, body, err := try(s.t.Context(), "POST", s.members[0].url("/cluster/leave/"+p.name), "")
 		if err == nil && status != 202 {
 			err = errors.New(body)
@@ -148,7 +149,7 @@ func (s *storm) leave() {
 	})
 	s.fault()
 	s.settledAt(3, s.members...)
-	until(s.t, time.Minute, "it knows that it has left", func() error {
+	poll.Eventually(s.t, time.Minute, "it knows that it has left", func() error {
 		_, body, err := try(s.t.Context(), "GET", p.url("/readyz"), "")
 		if err == nil && !strings.Contains(body, "has left the cluster") {
 			err = errors.New(body)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/fleet"
 	"github.com/dunlindb/dunlin/internal/proof/checker"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // tortureSeed is DUNLIN_SEED, to have the same choices once more, or a new one.
@@ -158,7 +159,7 @@ func TestTortureNoticesWhatItDidNotDo(t *testing.T) {
 	}
 	done := make(chan error, 1)
 	go func() { done <- cmd.Wait() }()
-	until(t, 60*time.Second, "a node's end noticed", func() error {
+	poll.Eventually(t, 60*time.Second, "a node's end noticed", func() error {
 		if !strings.Contains(said.String(), "kills") { // in a line that shows progress: it has begun
 			return errors.New("not begun")
 		}

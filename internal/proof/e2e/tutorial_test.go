@@ -16,10 +16,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // The first pages of the manual, in the order in which they are read.
-var firstPages = []string{"README.md", "docs/tutorial.md", "docs/types.md", "docs/clients.md", "docs/import.md"}
+var firstPages = []string{"README.md", "docs/tutorial.md", "docs/types.md", "docs/clients.md", "docs/import.md", "docs/modelling.md"}
 
 // doneAlready are the commands that get a reader as far as TestMain got, and the one that runs this test.
 var doneAlready = []string{
@@ -125,7 +127,7 @@ func (r *reader) follow(s step) {
 	case changes.MatchString(s.command):
 		limit = 0
 	}
-	until(r.t, limit, "as "+s.where+" says", func() error {
+	poll.Eventually(r.t, limit, "as "+s.where+" says", func() error {
 		got, err := r.shell(s.command)
 		if err == nil {
 			err = differs(s.answer, got)
@@ -167,7 +169,7 @@ func (r *reader) killNamed(names []string) {
 	if _, err := r.shell(command); err != nil {
 		r.t.Fatal(err)
 	}
-	until(r.t, patience, "reported by dev", func() error {
+	poll.Eventually(r.t, patience, "reported by dev", func() error {
 		for _, name := range names {
 			if !strings.Contains(r.dev.stdout.String()[len(before):], name+" ended") {
 				return fmt.Errorf("the end of %s", name)
@@ -183,7 +185,7 @@ func (r *reader) typeInDev(s step) {
 	if _, err := io.WriteString(r.dev.stdin, s.command+"\n"); err != nil {
 		r.t.Fatal(err)
 	}
-	until(r.t, patience, "as "+s.where+" says", func() error {
+	poll.Eventually(r.t, patience, "as "+s.where+" says", func() error {
 		return differs(s.answer, r.asInText(r.dev.stdout.String()[before:]))
 	})
 }
@@ -191,15 +193,13 @@ func (r *reader) typeInDev(s step) {
 var (
 	portInText = regexp.MustCompile(`127\.0\.0\.1:800([1-9])\b`)
 	killInText = regexp.MustCompile(`^kill -9 \d+`)
-	changes    = regexp.MustCompile(`-X |kv (put|rm|add|change-set|patch)|>>|dunlin load`)
+	changes    = regexp.MustCompile(`-X |kv (put|rm|add|change-set|patch)|>>|dunlin (load|import)`)
 	elided     = regexp.MustCompile(`\w*…\w*`)
 )
 
 // shell runs a command and returns what it prints, with the ports of the text.
 func (r *reader) shell(command string) (string, error) {
-	command = portInText.ReplaceAllStringFunc(command, func(s string) string {
-		return fmt.Sprintf("127.0.0.1:%d", r.base+int(s[len(s)-1]-'0'))
-	})
+	command = r.withPorts(command)
 	ctx, cancel := context.WithTimeout(r.t.Context(), patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-c", command)
@@ -211,6 +211,13 @@ func (r *reader) shell(command string) (string, error) {
 		return "", fmt.Errorf("%s: %w\n%s%s", command, err, out, errs.String())
 	}
 	return r.asInText(string(out)), nil
+}
+
+// withPorts replaces the ports of the text by those of the reader's cluster.
+func (r *reader) withPorts(text string) string {
+	return portInText.ReplaceAllStringFunc(text, func(s string) string {
+		return fmt.Sprintf("127.0.0.1:%d", r.base+int(s[len(s)-1]-'0'))
+	})
 }
 
 func (r *reader) asInText(output string) string {

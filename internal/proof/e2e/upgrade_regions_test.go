@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/torture"
 )
 
@@ -77,7 +78,7 @@ func TestUpgradeToRegionsAndLoseOne(t *testing.T) {
 	}
 	inEast.work()
 	for _, p := range east { // a survivor that still takes a lost node for alive refuses the removal
-		until(t, time.Minute, "status shows that west is gone", func() error {
+		poll.Eventually(t, time.Minute, "status shows that west is gone", func() error {
 			if out, err := f.dunlin("status", "--url", p.url("")); err != nil || !strings.Contains(out, "west    3       0/3") {
 				return errors.Join(err, errors.New(out))
 			}
@@ -107,7 +108,7 @@ func (f *flock) operate(at *process, args ...string) {
 // awaitLag waits until the lag shown by p promises that a region holds the writes of p's region up to a moment.
 func awaitLag(t *testing.T, p *process, region string, moment time.Time) {
 	t.Helper()
-	until(t, 3*time.Minute, region+" has caught up", func() error {
+	poll.Eventually(t, 3*time.Minute, region+" has caught up", func() error {
 		var doc client.Overview
 		age := time.Since(moment).Seconds()
 		if err := fetch(t, p.url("/cluster/overview"), &doc); err != nil {
@@ -186,7 +187,7 @@ func (r *residents) count() int {
 func (r *residents) work() {
 	r.t.Helper()
 	want := r.count() + 10
-	until(r.t, 2*time.Minute, "the clients in "+r.name+" work", func() error {
+	poll.Eventually(r.t, 2*time.Minute, "the clients in "+r.name+" work", func() error {
 		if n := r.count(); n < want {
 			return fmt.Errorf("%d of %d writes", n, want)
 		}

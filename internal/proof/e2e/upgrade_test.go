@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/proof/checker"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/torture"
 	"github.com/dunlindb/dunlin/internal/proof/workload"
 )
@@ -206,7 +207,7 @@ func (u *upgrade) work(when string) {
 		return operations, u.diary.pages.Load()
 	}
 	operations, pages := done()
-	until(u.t, 2*time.Minute, when+": clients worked on", func() error {
+	poll.Eventually(u.t, 2*time.Minute, when+": clients worked on", func() error {
 		if o, p := done(); o < operations+400 || p < pages+40 {
 			return fmt.Errorf("%d operations and %d pages since %d and %d; failures: %q", o, p, operations, pages, u.seen())
 		}
@@ -234,7 +235,7 @@ func (u *upgrade) replace(p *process, program string) {
 	p.program = program
 	u.start(p)
 	u.ready(p)
-	until(u.t, time.Minute, "all nodes know that "+p.name+" is back", func() error {
+	poll.Eventually(u.t, time.Minute, "all nodes know that "+p.name+" is back", func() error {
 		for _, o := range u.nodes {
 			if o.Process == nil {
 				continue
@@ -290,7 +291,7 @@ func (u *upgrade) leave(p, asked *process) {
 func (u *upgrade) awaitOlder(members int) {
 	u.t.Helper()
 	line := fmt.Sprintf("\ndunlin_cluster_members_older %d\n", members)
-	until(u.t, time.Minute, "nodes know each other's programs", func() error {
+	poll.Eventually(u.t, time.Minute, "nodes know each other's programs", func() error {
 		for _, p := range u.nodes {
 			_, metrics, err := try(u.t.Context(), "GET", p.url("/metrics"), "")
 			if err != nil {

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // typeIsRefused checks that the first node gives no bucket a type, and names the members that run the older program.
@@ -20,7 +22,7 @@ func (u *upgrade) typeIsRefused(older string) {
 func (u *upgrade) count(total int, through ...*process) {
 	u.t.Helper()
 	for _, p := range through {
-		until(u.t, time.Minute, p.name+" knows the type", func() error {
+		poll.Eventually(u.t, time.Minute, p.name+" knows the type", func() error {
 			_, body, err := try(u.t.Context(), "GET", p.url("/buckets/views"), "")
 			if err == nil && !strings.Contains(body, `"type":"counter"`) {
 				err = fmt.Errorf("the properties are %s", body)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // zoneNodes are the founders in docker-compose.zones.yml.
@@ -19,7 +21,7 @@ func joinerStory(t *testing.T, composer []string) {
 	c := newCompose(t, composer, "docker-compose.zones.yml")
 	c.do(15*time.Minute, "up", "-d", "--scale", "joiner-b=1")
 	base := "http://127.0.0.1:8001"
-	until(t, time.Minute, "ready", func() error {
+	poll.Eventually(t, time.Minute, "ready", func() error {
 		status, body, err := try(t.Context(), "GET", base+"/readyz", "")
 		if err == nil && status != 200 {
 			err = errors.New(body)
@@ -45,7 +47,7 @@ func zonesStory(t *testing.T, composer []string) {
 	acked := map[string]string{}
 	write := func(key string, node int) {
 		t.Helper()
-		until(t, 30*time.Second, "written", func() error { // the first write that meets a dead node may be refused
+		poll.Eventually(t, 30*time.Second, "written", func() error { // the first write that meets a dead node may be refused
 			status, body, err := try(t.Context(), "PUT", url(node, "/kv/b/"+key+"?w=2"), "value of "+key)
 			if err == nil && status != 204 {
 				err = errors.New(body)
@@ -58,7 +60,7 @@ func zonesStory(t *testing.T, composer []string) {
 	read := func(base string) {
 		t.Helper()
 		for key, value := range acked {
-			until(t, 30*time.Second, "read", func() error {
+			poll.Eventually(t, 30*time.Second, "read", func() error {
 				status, body, err := try(t.Context(), "GET", base+"/kv/b/"+key+"?r=2", "")
 				switch {
 				case err != nil:
@@ -126,7 +128,7 @@ func membersAt(t *testing.T, base string) []zoneMember {
 // joined waits until a new member of zone b owns partitions and no change is under way, and returns its name.
 func joined(t *testing.T, base string) (name string) {
 	t.Helper()
-	until(t, 2*time.Minute, "joined", func() error {
+	poll.Eventually(t, 2*time.Minute, "joined", func() error {
 		for _, m := range membersAt(t, base) {
 			if slices.Contains(zoneNodes, m.Name) {
 				continue

@@ -22,12 +22,13 @@ var floors = map[string]int{
 	"internal/proof/checker":    0, // pure: judges histories
 	"internal/proof/dircopy":    0, // copies directories, whoever wrote them
 	"internal/proof/tier":       0, // which tests are wanted
+	"internal/proof/poll":       0, // how tests wait
 	"internal/proof/gossipnet":  0, // a network in memory
-	"internal/config":           0, // plain data
 	"internal/certs":            0, // certificates and their files
 	"client":                    0, // the public client: knows HTTP only
 	"internal/proof/loadgen":    0, // measures any server, ours over HTTP
 	"internal/version":          0,
+	"internal/events":           0,
 	"internal/vitals":           0,
 	"internal/freeze":           0,
 	"internal/proof/browser":    0, // in a module of its own
@@ -43,7 +44,7 @@ var floors = map[string]int{
 	"internal/admission":        1,
 	"internal/bulk":             1, // knows the cluster through client only
 	"internal/stuck":            1, // knows the cluster through client only
-	"internal/backup":           2,
+	"internal/backup":           3,
 	"internal/paxos":            1,
 	"internal/staleness":        2, // pure: predicts
 	"internal/session":          2, // pure: what a client has seen
@@ -51,14 +52,18 @@ var floors = map[string]int{
 	"internal/register":         2, // pure: one key of a strong bucket
 	"internal/replica":          2, // what replicas hold and say: the words of the floors above
 	"internal/peer":             2, // what any protocol needs to call other nodes
+	"internal/quorum":           2, // pure: r and w
+	"internal/config":           3, // plain data
+	"internal/proof/peernet":    3, // a network in memory, for the tests of protocols
 	"internal/spread":           3,
 	"internal/survey":           3,
-	"internal/spread/testnet":   4, // for tests
+	"internal/proof/testnet":    4, // for tests
 	"internal/storage":          3,
 	"internal/transport":        3,
 	"internal/cluster":          3,
 	"coordinator":               4,
 	"internal/buckets":          4,
+	"internal/lastbackup":       4,
 	"internal/access":           4,
 	"internal/strong":           4,
 	"hinted":                    4,
@@ -67,25 +72,28 @@ var floors = map[string]int{
 	"internal/watch":            4,
 	"internal/lifecycle":        5,
 	"internal/kv":               5,
-	"api":                       6,
-	"internal/node":             7,
-	"internal/proof/workload":   7, // knows HTTP only
-	"internal/proof/testnode":   8, // for tests
-	"internal/dev":              8, // its laboratory builds nodes with other links
-	"internal/proof/sim":        8,
-	"internal/proof/torture":    8,
-	"cmd/dunlin":                9,
-	"internal/proof/e2e":        10,
-	"internal/proof/house":      10,
-	"internal/proof/matrix":     10,
-	"internal/proof/bench":      10, // measures programs, is none of the product
-	"internal/proof/bench/grpc": 10, // the same, in a module of its own
-	"packaging/kubernetes":      10, // tests of the manifest, in a module of its own
+	"internal/feed":             6,
+	"api":                       7,
+	"internal/node":             8,
+	"internal/proof/workload":   8, // knows HTTP only
+	"internal/proof/testnode":   9, // for tests
+	"internal/dev":              9, // its laboratory builds nodes with other links
+	"internal/proof/sim":        9,
+	"internal/proof/torture":    9,
+	"cmd/dunlin":                10,
+	"internal/proof/e2e":        11,
+	"internal/proof/house":      11,
+	"internal/proof/testlab":    10, // for tests
+	"internal/proof/clients":    11,
+	"internal/proof/matrix":     11,
+	"internal/proof/bench":      11, // measures programs, is none of the product
+	"internal/proof/bench/grpc": 11, // the same, in a module of its own
+	"packaging/kubernetes":      11, // tests of the manifest, in a module of its own
 }
 
 // split packages have packages in their directory. These stand on the same floor and may import each other, but not
 // the package above them.
-var split = []string{"api", "internal/storage", "internal/cluster", "internal/dev"}
+var split = []string{"api", "internal/storage", "internal/cluster", "internal/dev", "internal/backup"}
 
 // whole returns the split package that pkg is a part of, or pkg itself.
 func whole(pkg string) string {
@@ -113,13 +121,13 @@ var owners = map[string][]string{
 	"github.com/vbauerster/cupwriter":     {"cmd/dunlin"},
 	"github.com/HdrHistogram":             {"internal/proof/loadgen"},
 	"github.com/wcharczuk/go-chart":       {"internal/proof/loadgen", "internal/proof/bench"},
-	"github.com/minio":                    {"internal/backup"},
+	"github.com/minio":                    {"internal/backup/s3"},
 	"go.yaml.in/yaml":                     {"api/openapi", "internal/config"},
-	"github.com/prometheus/client_golang": {"api", "api/admin", "api/apitest", "coordinator", "hinted", "antientropy", "internal/reaper", "internal/strong", "internal/watch", "internal/storage", "internal/node"},
+	"github.com/prometheus/client_golang": {"api", "api/admin", "api/apitest", "coordinator", "hinted", "antientropy", "internal/reaper", "internal/strong", "internal/watch", "internal/feed", "internal/storage", "internal/node"},
 }
 
 // pure packages know no network, no disk and no randomness of their own.
-var pure = []string{"internal/cluster/epochs", "ring", "vclock", "internal/replica", "internal/staleness", "internal/session", "internal/crdt", "internal/paxos", "internal/wire", "internal/proof/checker"}
+var pure = []string{"internal/cluster/epochs", "ring", "vclock", "internal/replica", "internal/quorum", "internal/staleness", "internal/session", "internal/crdt", "internal/paxos", "internal/wire", "internal/proof/checker"}
 
 const (
 	maxLines     = 600

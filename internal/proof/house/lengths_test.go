@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The pages that every user reads stay short. A caveat belongs in docs/known-limits.md, and a capability on a page of its own.
+// The pages that every user reads stay short. A capability belongs on a page of its own, together with its limits.
 func TestPagesStayShort(t *testing.T) {
 	for page, limit := range map[string]int{
 		"README.md":            600,
@@ -15,6 +15,22 @@ func TestPagesStayShort(t *testing.T) {
 		"docs/known-limits.md": 2800,
 	} {
 		checkWords(t, page, limit)
+	}
+}
+
+// A reader can get through the whole manual. To make room, say a thing once, or move what only contributors need beside the code.
+func TestTheManualStaysShort(t *testing.T) {
+	const limit = 42_000
+	pages, err := filepath.Glob("../../../docs/*.md")
+	if err != nil || len(pages) < 20 {
+		t.Fatalf("found only %d pages: %v", len(pages), err)
+	}
+	total := countWords(t, "README.md")
+	for _, page := range pages {
+		total += countWords(t, filepath.Join("docs", filepath.Base(page)))
+	}
+	if total > limit {
+		t.Errorf("README.md and docs/*.md have %d words, at most %d", total, limit)
 	}
 }
 
@@ -53,14 +69,19 @@ func TestDesignNotesStayShort(t *testing.T) {
 	}
 }
 
-// checkWords counts words as wc -w does. The path is relative to the repository.
 func checkWords(t *testing.T, page string, limit int) {
+	t.Helper()
+	if n := countWords(t, page); n > limit {
+		t.Errorf("%s has %d words, at most %d", page, n, limit)
+	}
+}
+
+// countWords counts words as wc -w does. The path is relative to the repository.
+func countWords(t *testing.T, page string) int {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("../../..", page))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n := len(strings.Fields(string(text))); n > limit {
-		t.Errorf("%s has %d words, at most %d", page, n, limit)
-	}
+	return len(strings.Fields(string(text)))
 }

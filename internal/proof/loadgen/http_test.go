@@ -188,7 +188,8 @@ func TestPreloadWritesAllAndTriesAgain(t *testing.T) {
 	always := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "no quorum", http.StatusServiceUnavailable)
 	})
-	if err := Preload(t.Context(), spec, target(t, always).Dialer(), &done); err == nil || !strings.Contains(err.Error(), "503 no quorum") {
+	const want = "503 no quorum (from 127.0.0.1:"
+	if err := Preload(t.Context(), spec, target(t, always).Dialer(), &done); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("against a server that refuses all: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -1,6 +1,7 @@
 package loadgen
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"net/url"
@@ -115,7 +116,8 @@ func (c *kvConn) answer(op *Op, a HTTPAnswer) Answer {
 	case op.Kind == Get && a.Status == 404:
 		out.Class = Missing
 	default:
-		out.Class, out.Detail, out.Wait = Failed, string(a.Body[:min(len(a.Body), 300)]), a.RetryAfter
+		out.Class, out.Wait = Failed, a.RetryAfter
+		out.Detail = string(bytes.TrimSpace(a.Body[:min(len(a.Body), 300)])) + " (from " + c.host + ")"
 	}
 	return out
 }

@@ -2,35 +2,27 @@ package matrix
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/dev/lab"
 	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/testlab"
 )
 
 // cluster is a laboratory of real nodes for one column. Its node n1 gets the fault.
 type cluster struct {
 	fault   fault
 	program string
-	dir     string
+	lab     *testlab.Cluster
 	secret  string
 	nodes   []*fleet.Node
-	lab     *lab.Lab
-	labURL  string
 	staller *staller // nil unless the fault needs one
 
 	urls    []string       // for the commands: n1 or its staller, n2 and n3
@@ -39,35 +31,12 @@ type cluster struct {
 
 // newCluster starts one node for each element of regions, and waits until all are ready.
 func newCluster(t *testing.T, f fault, regions ...string) *cluster {
-	c := &cluster{fault: f, program: program(t), dir: t.TempDir(), secret: rand.Text()}
-	host := fleet.Loopback()
-	ports, err := fleet.FreePorts(host, 3*len(regions))
-	must(t, err)
-	address := func(i int) string { return net.JoinHostPort(host, strconv.Itoa(ports[i])) }
-	var nodes []fleet.Node
-	var seeds []string
-	for i, region := range regions {
-		name := fmt.Sprint("n", i+1)
-		nodes = append(nodes, fleet.Node{
-			Name: name, Region: region, Data: c.path(name), Log: c.path(name + ".log"), Program: c.program,
-			HTTP: address(3 * i), RPC: address(3*i + 1), Gossip: address(3*i + 2), Env: []string{"DUNLIN_SECRET=" + c.secret},
-		})
-		seeds = append(seeds, name+"@"+nodes[i].Gossip)
-	}
-	c.lab = lab.New(nodes, func(name string) error { return c.lab.Launch(c.node(name)) })
-	server := httptest.NewServer(c.lab.Handler())
-	c.labURL = server.URL
-	t.Cleanup(server.Close)
-	t.Cleanup(c.killNodes)
-	for _, n := range nodes {
-		serve := n.Serve(host, seeds, "--partitions=16", "--min-free=64MiB")
-		n.Args = append([]string{"lab-node", "--lab", server.Listener.Addr().String()}, serve[2:]...) // in place of serve --stop-with-stdin
-		c.nodes = append(c.nodes, &n)
-		must(t, c.lab.Launch(&n))
-	}
-	c.urls = []string{nodes[0].URL(""), nodes[1].URL(""), nodes[2].URL("")}
+	c := &cluster{fault: f, program: program(t)}
+	c.lab = testlab.Start(t, c.program, regions)
+	c.secret, c.nodes = c.lab.Secret, c.lab.Nodes
+	c.urls = []string{c.nodes[0].URL(""), c.nodes[1].URL(""), c.nodes[2].URL("")}
 	if !f.away() {
-		c.staller = newStaller(t, nodes[0].HTTP, f.probesPass)
+		c.staller = newStaller(t, c.nodes[0].HTTP, f.probesPass)
 		c.urls[0] = c.staller.url
 	}
 	c.witness = connect(t, client.Options{}, c.urls[1])
@@ -75,20 +44,9 @@ func newCluster(t *testing.T, f fault, regions ...string) *cluster {
 	return c
 }
 
-func (c *cluster) killNodes() {
-	for _, n := range c.nodes {
-		if n.Running() {
-			_ = n.Signal(syscall.SIGKILL) // it fails only if the node has ended
-			<-n.Done()
-		}
-	}
-}
+func (c *cluster) path(name string) string { return filepath.Join(c.lab.Dir, name) }
 
-func (c *cluster) path(name string) string { return filepath.Join(c.dir, name) }
-
-func (c *cluster) node(name string) *fleet.Node {
-	return c.nodes[slices.IndexFunc(c.nodes, func(n *fleet.Node) bool { return n.Name == name })]
-}
+func (c *cluster) node(name string) *fleet.Node { return c.lab.Node(name) }
 
 // environ returns the environment of a command.
 func (c *cluster) environ() []string {
@@ -98,12 +56,7 @@ func (c *cluster) environ() []string {
 // order sends an action to the laboratory, such as nodes/n1/kill.
 func (c *cluster) order(t *testing.T, action string) {
 	t.Helper()
-	resp, err := http.Post(c.labURL+"/lab/"+action, "", nil)
-	must(t, err)
-	defer resp.Body.Close()
-	if body, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK {
-		t.Fatalf("the laboratory refuses %s: %s", action, body)
-	}
+	c.lab.Order(t, action)
 }
 
 // inject begins the fault.
@@ -134,10 +87,25 @@ func (c *cluster) awaitNotice(t *testing.T) {
 	c.awaitDead(t, "n2", "n1")
 	c.awaitDead(t, "n3", "n1")
 	if c.fault == cutOff {
-		for _, n := range c.nodes[1:] {
-			c.awaitDead(t, "n1", n.Name)
-		}
+		await(t, "n1 notices that it has no quorum", c.probeFails)
 	}
+}
+
+// probeFails returns an error unless n1 fails the probe by which clients choose a node.
+func (c *cluster) probeFails(ctx context.Context) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.node("n1").URL("")+"/readyz?quorum=true", nil)
+	if err != nil {
+		return err
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusServiceUnavailable {
+		return fmt.Errorf("its probe answers %s", resp.Status)
+	}
+	return nil
 }
 
 // awaitDead waits until the observer no longer lists a node as alive.
@@ -205,21 +173,18 @@ func connect(t *testing.T, opt client.Options, urls ...string) *client.Client {
 	return c
 }
 
-// await repeats try until it succeeds. It fails the test when the patience is over.
+// await repeats try until it succeeds. When the patience is over, it cancels a try that hangs, and fails the test.
 func await(t *testing.T, what string, try func(context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), *patience)
 	defer cancel()
-	for err := try(ctx); err != nil; {
-		select {
-		case <-ctx.Done():
-			t.Fatalf("waited %v until %s: %v", *patience, what, err)
-		case <-time.After(200 * time.Millisecond):
+	var last error
+	poll.Eventually(t, *patience, what, func() error {
+		if err := try(ctx); err == nil || last == nil || ctx.Err() == nil { // keep the last error that is not the deadline
+			last = err
 		}
-		if next := try(ctx); next == nil || ctx.Err() == nil { // keep the last error that is not the deadline
-			err = next
-		}
-	}
+		return last
+	})
 }
 
 func must(t *testing.T, err error) {

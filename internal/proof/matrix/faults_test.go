@@ -1,7 +1,6 @@
 package matrix
 
 import (
-	"bytes"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -9,6 +8,8 @@ import (
 	"net/url"
 	"sync/atomic"
 	"testing"
+
+	"github.com/dunlindb/dunlin/internal/proof/testlab"
 )
 
 // fault is a column of the matrix.
@@ -55,14 +56,11 @@ func newStaller(t *testing.T, node string, probesPass bool) *staller {
 			if !s.broken.Load() || probesPass && (path == "/readyz" || path == "/livez") {
 				return nil
 			}
-			whole, err := httputil.DumpResponse(resp, true)
+			half, err := testlab.Half(resp)
 			if err != nil {
 				return err
 			}
-			if _, body, _ := bytes.Cut(whole, []byte("\r\n\r\n")); len(body) > 0 {
-				return halfAnswer(whole[:len(whole)-(len(body)+1)/2])
-			}
-			return halfAnswer(whole[:len(whole)/2])
+			return halfAnswer(half)
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			conn, _, hijackErr := http.NewResponseController(w).Hijack()

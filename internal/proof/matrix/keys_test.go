@@ -30,11 +30,20 @@ func prepareData(x *cell) {
 	for _, kind := range []string{client.TypeCounter, client.TypeSet, client.TypeDocument} {
 		x.setProperties(kind, client.Properties{"type": kind})
 	}
+	for _, bucket := range followedBuckets {
+		x.setProperties(bucket, client.Properties{"changes": "2h"})
+	}
 	x.awaitCalm(x.T)
+	for _, bucket := range followedBuckets {
+		x.put(bucket, "first", "old")
+	}
 	for _, key := range []string{"get", "put", "rm", "watched"} {
 		x.put("plain", key, "old")
 	}
 	x.put("doomed", "k", "old")
+	for _, key := range []string{"a/1", "a/2", "a/3"} {
+		x.put("range", key, "old")
+	}
 	x.fill("many", many)
 	x.fill("long", long)
 	x.fill("slow", slow)
@@ -66,6 +75,7 @@ var keyRows = []row{
 	{"kv change-set", "", writes("set", "k", `["red"]`, "--add", "red")},
 	{"kv patch", "", writes("document", "k", `{"a":1}`, `{"a":1}`)},
 	{"kv watch", "", func(x *cell) { x.prints("old", "plain", "get", "--count", "1") }},
+	{"changes", "once", changesOnce},
 	{"kv ls", "buckets", func(x *cell) { x.prints("late") }},
 	{"kv ls", "keys", func(x *cell) {
 		var keys []string
@@ -73,6 +83,13 @@ var keyRows = []row{
 			keys = append(keys, r.Key)
 		}
 		x.equal("the keys", strings.Fields(x.output("many")), keys)
+	}},
+	{"kv ls", "reverse", func(x *cell) {
+		x.equal("the keys", strings.Fields(x.output("many", "--reverse", "--limit=1", "--before", many[2].Key)), []string{many[1].Key})
+	}},
+	{"kv rm-range", "", func(x *cell) {
+		x.output("range", "--prefix=a/", "--before=a/3")
+		x.equal("the keys that are left", len(x.list("range")), 1)
 	}},
 	{"lock", "", locks("free")},
 	{"lock", "busy key", locks("busy")},

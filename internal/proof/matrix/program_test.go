@@ -64,6 +64,7 @@ var excused = map[string]string{
 	"torture run":    "starts a cluster of its own, and takes no URL",
 	"torture check":  "reads a file",
 	"backup verify":  "reads a backup",
+	"backup list":    "reads backups",
 	"cert":           "writes files",
 	"token operator": "computes the credential from the secret",
 	"health":         "reports on one node, so it must not turn to another",

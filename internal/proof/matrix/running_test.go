@@ -16,6 +16,7 @@ import (
 // heldRows start before the fault, and their commands cannot end until the row lets them.
 var heldRows = []row{
 	{"kv watch", "running", watchRunning},
+	{"changes", "running", changesRunning},
 	{"status", "watch running", statusRunning},
 	{"lock", "holder running", holderRunning},
 	{"lock", "waiter running", waiterRunning},

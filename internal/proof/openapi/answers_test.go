@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // Every operation succeeds at least once, and every request and answer fits the document.
@@ -118,6 +120,8 @@ func useConditions(c checker) {
 	c.want(200, "POST /kv/locks/stock?add=1", "")
 	c.want(200, "GET /kv/locks?values=true", "")
 	c.want(200, "GET /cluster/explain/locks/stock", "")
+	c.want(200, "GET /kv/locks?before=z&reverse=true", "")
+	c.want(200, "DELETE /kv/locks?prefix=st&before=z", "")
 	c.want(200, "DELETE /buckets/locks", "")
 }
 
@@ -150,6 +154,11 @@ func useListsAndBatches(c checker) {
 		c.want(200, "GET /kv/b"+query, "", "Accept", ndjson)
 	}
 	c.want(501, "GET /kv/b?trace=true", "")
+	c.want(409, "GET /changes/b", "")
+	c.want(200, "PUT /buckets/b", `{"changes":"2h"}`)
+	for _, query := range []string{"", "?values=false&limit=1", "?cursor=now&prefix=o&wait=1ms"} {
+		c.want(200, "GET /changes/b"+query, "")
+	}
 	c.want(200, "GET /cluster/ring/b/%FF", "")
 }
 
@@ -175,10 +184,13 @@ func useUsers(c checker) {
 }
 
 func inspect(c checker, nodes *cluster) {
+	c.want(204, "POST /cluster/backup?age=90s", "")
+	c.await("/cluster/overview", `"last_backup"`)
 	c.want(202, "POST /cluster/repair?node=n2&partition=1", "")
 	c.await("/cluster/repair?node=n2", `"finished"`)
 	c.want(200, "GET /cluster/staleness?n=2", "")
-	eventually(c.t, func() error { // a prediction needs 100 writes, and each node measures two a second
+	// A prediction needs 100 writes, and each node measures two a second.
+	poll.Eventually(c.t, patience, "a prediction", func() error {
 		for node := 1; node <= 3; node++ {
 			c.at(nodes.url(node)).want(201, "POST /kv/measured", "1")
 		}
@@ -188,6 +200,7 @@ func inspect(c checker, nodes *cluster) {
 		return nil
 	})
 	c.await("/cluster/history?node=n2", `"p99_ms"`)
+	c.await("/cluster/events?node=n2", `"started"`)
 	c.await("/cluster/overview", `"vitals"`)
 	for _, path := range []string{"/cluster/ring", "/cluster/digest", "/livez", "/readyz?verbose=true", "/version", "/metrics", "/openapi.json", "/console/index.html"} {
 		c.want(200, "GET "+path, "")

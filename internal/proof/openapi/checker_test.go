@@ -16,6 +16,8 @@ import (
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers"
 	"github.com/getkin/kin-openapi/routers/gorillamux"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 const (
@@ -32,7 +34,7 @@ func init() {
 // loadDocument returns the document of a node, which must be valid, with its examples.
 func loadDocument(t *testing.T, node string) (doc *openapi3.T) {
 	var text []byte
-	eventually(t, func() error {
+	poll.Eventually(t, patience, "the document is served", func() error {
 		res, err := http.Get(node + "/openapi.json")
 		if err != nil {
 			return err
@@ -121,7 +123,7 @@ func (c checker) await(path, text string) answer {
 
 func (c checker) until(done func(answer) bool, request, body string, headers ...string) (a answer) {
 	c.t.Helper()
-	eventually(c.t, func() (err error) {
+	poll.Eventually(c.t, patience, request, func() (err error) {
 		c.t.Helper()
 		if a, err = c.send(request, body, headers); err != nil || done(a) {
 			return err

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 var (
@@ -87,7 +89,7 @@ func (c *cluster) start(node int, flags ...string) {
 // admin returns the token of a new user with all rights, as soon as the first node is ready.
 func (c *cluster) admin() (token string) {
 	attempt := 0
-	eventually(c.t, func() error {
+	poll.Eventually(c.t, patience, "a user is added", func() error {
 		var complaint strings.Builder
 		attempt++
 		cmd := exec.Command(program, "user", "add", "--url", c.url(1), fmt.Sprint("admin", attempt), "--admin")
@@ -101,15 +103,5 @@ func (c *cluster) admin() (token string) {
 	return token
 }
 
-// eventually repeats f until it returns nil.
-func eventually(t *testing.T, f func() error) {
-	t.Helper()
-	deadline := time.After(3 * time.Minute)
-	for err := f(); err != nil; err = f() {
-		select {
-		case <-deadline:
-			t.Fatal(err)
-		case <-time.After(250 * time.Millisecond):
-		}
-	}
-}
+// patience is how long a test waits for a condition.
+const patience = 3 * time.Minute

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/datadriven"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // Each file in testdata/cases tells one story of a cluster, with what must be seen at each step. It speaks of the nodes
@@ -27,8 +29,8 @@ func TestCases(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if testing.Short() && hour.Match(text) {
-			t.Skip("-short is for the race detector, which learns nothing from long waits")
+		if tier.Race && hour.Match(text) {
+			t.Skip("the race detector learns nothing from long waits")
 		}
 		synctest.Test(t, func(t *testing.T) {
 			s := &story{tokens: map[string]string{}}

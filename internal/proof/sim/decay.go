@@ -68,6 +68,7 @@ func (s *strike) betray(happens func(m *member, d *fileDisk, clean bool), copied
 	} else {
 		s.w.breach(m.crash(s.coin(2)))
 	}
+	defer s.w.endCursors(s.w.workload.Since(), "%s of %s", s.name, m.name)
 	if copied {
 		d.path = older
 	} else {

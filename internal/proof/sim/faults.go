@@ -46,6 +46,7 @@ var faults = []fault{
 	{"regiondown", (*strike).regionDown},
 	{"slowlinks", (*strike).slowLinks},
 	{"stray", (*strike).stray},
+	{"strand", (*strike).strand},
 }
 
 // What is behind firstFaults was added later, and what is behind secondFaults, later still; each is drawn where Draw ended then.

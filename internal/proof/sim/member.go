@@ -55,18 +55,20 @@ type member struct {
 	ip     netip.Addr
 	host   *host
 	node   *node.Node
-	dir    *storage.Dir  // that the node has open
-	gone   chan struct{} // closed when the node is to stop: its disk delays nothing any more
-	offset time.Duration // of its clock
-	least  time.Duration // offset that there was
-	most   time.Duration // the same
-	slow   time.Duration // most that a commit takes
-	broken float64       // chance that a commit fails
-	tail   float64       // chance that a commit takes stalls
-	stalls time.Duration // see tail
-	free   uint64        // bytes on its disk
-	slips  bool          // the next commit fails, with nothing written
-	held   chan struct{} // the next commit waits until it is closed; nil: it does not
+	store  *storage.Store // of the node
+	dir    *storage.Dir   // that the node has open
+	gone   chan struct{}  // closed when the node is to stop: its disk delays nothing any more
+	offset time.Duration  // of its clock
+	least  time.Duration  // offset that there was
+	most   time.Duration  // the same
+	slow   time.Duration  // most that a commit takes
+	broken float64        // chance that a commit fails
+	tail   float64        // chance that a commit takes stalls
+	stalls time.Duration  // see tail
+	free   uint64         // bytes on its disk
+	noRoom bool           // at its last start, the disk had no room for anything
+	slips  bool           // the next commit fails, with nothing written
+	held   chan struct{}  // the next commit waits until it is closed; nil: it does not
 }
 
 // use is what a machine is for.
@@ -179,6 +181,9 @@ func (m *member) settings() config.Config {
 	c.HTTP, c.RPC, c.Gossip = ":"+strconv.Itoa(portHTTP), ":"+strconv.Itoa(portRPC), ":"+strconv.Itoa(portGossip)
 	c.Partitions, c.Advertise = m.w.plan.Parts, m.ip.String()
 	c.Weight, c.Zone, c.Region, c.Replace = m.weight, m.zone, m.region, m.adopt
+	if !m.w.plan.compresses(m.no) {
+		c.Compression = config.CompressionOff
+	}
 	if m.w.plan.OS {
 		c.Durability = config.DurabilityOS
 	}
@@ -197,6 +202,7 @@ func (m *member) start(move bool) error {
 		m.ip = netip.AddrFrom4([4]byte{10, 0, byte(m.boots), byte(m.no)})
 	}
 	m.mu.Unlock()
+	m.noteStart()
 	c := m.settings()
 	// The founders are named in the seeds of all, and of nobody else's.
 	for i, o := range m.w.members {
@@ -221,6 +227,7 @@ func (m *member) start(move bool) error {
 		Network: h, Listen: h.Listen, Dir: dir, Now: m.now, ReapAfter: m.w.plan.Reap,
 		Tune: func(s *storage.Options, cc *cluster.Config) {
 			s.Commit = func(commit func() error) error { return m.commit(gone, commit) }
+			s.Opened = m.opened
 			s.Statfs, s.HintBytes = m.statfs, m.w.plan.HintBytes
 			cc.Transport, cc.Rand = gossip, rand.New(rand.NewPCG(m.w.plan.Seed, uint64(m.no*1000+m.boots)))
 			if prepare := cc.Prepare; prepare != nil {
@@ -253,6 +260,7 @@ func (m *member) sync() {
 
 // take returns what runs, and forgets it.
 func (m *member) take() (*node.Node, *host, chan struct{}) {
+	m.checkNames()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n, h, gone := m.node, m.host, m.gone
@@ -267,6 +275,7 @@ func (m *member) crash(silent bool) error {
 		return nil
 	}
 	err := m.disk.PowerCut()
+	m.w.notePowerCut(m)
 	h.leave(silent)
 	close(gone)
 	// What still runs can reach neither the network nor the disk any more.

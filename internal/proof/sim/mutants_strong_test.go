@@ -61,7 +61,7 @@ var strongRules = proofs{
 		"internal/register/state.go", "s.expiry <= c.Earliest", "(s.expiry <= c.Earliest || PLANTED && s.expiry <= c.Latest)",
 	}, "internal/register TestRandomRuns"}, {mutant{
 		"strong-8-earliest-clock", "a ttl counts from the earliest clock",
-		"internal/register/state.go", "\tif op.TTL > 0 {\n", "\tif PLANTED {\n\t\tc.Latest = c.Earliest\n\t}\n\tif op.TTL > 0 {\n",
+		"internal/register/state.go", "\tcase op.TTL > 0:\n", "\tcase op.TTL > 0:\n\t\tif PLANTED {\n\t\t\tc.Latest = c.Earliest\n\t\t}\n",
 	}, "internal/strong TestTTLCountsFromTheLatestClock"}, {mutant{
 		"strong-8-skip-prepare", "a value that expires is written without a prepare",
 		"internal/register/proposer.go", "!= 0 || p.Op.expires()", "!= 0 || p.Op.expires() && !PLANTED",
@@ -101,5 +101,8 @@ var strongRules = proofs{
 	}, "internal/strong TestEndedEpochFencesOldRequests"}, {mutant{
 		"strong-14-majority-removed", "a majority of a key's primaries is removed without a confirmation",
 		"internal/cluster/epochs/strong.go", "if losesMajority(r.Primaries(p), newest, next)", "if losesMajority(r.Primaries(p), newest, next) && !PLANTED",
-	}, "internal/cluster/epochs TestRemovingAMajorityOfAStrongKey"},
+	}, "internal/cluster/epochs TestRemovingAMajorityOfAStrongKey"}, {mutant{
+		"strong-15-no-floor", "the ballots of a new cluster begin at 256",
+		"internal/strong/conduct.go", ":= !c.s.deps.Outdated()", ":= !c.s.deps.Outdated() && !PLANTED",
+	}, "internal/node TestANewClusterGivesHigherFencesAndVersions"},
 }

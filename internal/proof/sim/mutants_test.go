@@ -67,7 +67,7 @@ type named struct {
 }
 
 func allPieces() (out []named) {
-	for _, m := range slices.Concat(mutants, regionMutants, tested.mutants()) {
+	for _, m := range slices.Concat(mutants, regionMutants, feedMutants, tested.mutants()) {
 		for _, p := range m.pieces() {
 			out = append(out, named{m.name, p})
 		}
@@ -99,7 +99,7 @@ func TestMutants(t *testing.T) {
 	if pattern == "" {
 		return
 	}
-	choice := slices.Concat([]mutant{none}, mutants, regionMutants, tested.mutants())
+	choice := slices.Concat([]mutant{none}, mutants, regionMutants, feedMutants, tested.mutants())
 	switch pattern {
 	case "all":
 		pattern = "."
@@ -215,6 +215,9 @@ func (m mutant) hunt(binary, limit string) (found string, err error) {
 	run.Env = append(os.Environ(), "DUNLIN_HUNT="+limit, "DUNLIN_MUTANT="+m.name, "GOMAXPROCS=1")
 	if strings.HasPrefix(m.name, "region-") {
 		run.Env = append(run.Env, "DUNLIN_SITUATIONS=regions")
+	}
+	if strings.HasPrefix(m.name, "feed-") {
+		run.Env = append(run.Env, "DUNLIN_SITUATIONS=followers")
 	}
 	out, err := run.CombinedOutput()
 	if _, after, ok := strings.Cut(string(out), "HUNT "); ok {

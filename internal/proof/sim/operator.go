@@ -73,6 +73,7 @@ func (w *world) told(change, body string) (epoch uint64) {
 func (w *world) prepares(e *ring.Epochs) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.noteBreaks(e)
 	for _, r := range e.Rings() {
 		w.breach(w.shared.saw(r.Layout()))
 	}

@@ -26,6 +26,7 @@ type Plan struct {
 	LWW       bool
 	Typed     bool // further clients change counters, sets and documents
 	Strong    bool // further clients use a strong bucket
+	Batches   bool // a further client sends batches
 	OS        bool // durability "os": a crash loses what was not synced lately
 	Reap      time.Duration
 	NetFaults netFaults
@@ -49,6 +50,8 @@ type Plan struct {
 	LeastW    int            // the fewest replicas that any write asks for
 	Patience  time.Duration  // of a client with one request
 	Frail     string         // the machine with real files, which are damaged; empty: none
+	// FollowPause is the average time between two pages of a follower; 0: no bucket has one.
+	FollowPause time.Duration
 	// Regions has the region of each machine, founders first; empty: there are no regions.
 	Regions []string
 }
@@ -65,12 +68,18 @@ func (p Plan) String() string {
 		p.Seed, p.Nodes, p.Zones, p.Parts, p.Length, strings.Join(p.Faults, " "), p.Gap, p.AtOnce,
 		p.Clients, p.Keys, p.Once, p.Pause, p.Size, p.R, p.W, p.Least, p.Retries, p.LWW, p.Typed, p.Strong, p.OS, p.Reap,
 		p.HintBytes, w.least, w.most, w.spike, w.loss, w.duplicate, p.Fsync, p.Skew, p.Move, p.Churn, p.Patience)
+	if p.Batches {
+		text += ", batches"
+	}
 	if p.changing() {
 		text += fmt.Sprintf(", changes of the members (%s; one every %v, by %d at once, %d spare nodes, at most %d lost, w at least %d)",
 			strings.Join(p.Changes, " "), p.ChangeGap, p.Operators, p.Spares, p.Losses, p.LeastW)
 	}
 	if len(p.Regions) > 0 {
 		text += fmt.Sprintf(", regions %v", p.Regions)
+	}
+	if p.FollowPause > 0 {
+		text += fmt.Sprintf(", followers pause %v", p.FollowPause)
 	}
 	return text
 }
@@ -173,14 +182,17 @@ func Draw(seed uint64) Plan {
 	p.drawNewcomer()
 	p.drawSituations()
 	p.Typed = rand.New(rand.NewPCG(seed, typedStream)).IntN(100) < 40 && !p.OS // a power cut may take a bucket's type
+	p.Typed = p.Typed || p.strength["strand"] > 0
+	p.Batches = rand.New(rand.NewPCG(seed, batchStream)).IntN(100) < 50
 	p.Strong = rand.New(rand.NewPCG(seed, strongStream)).IntN(100) < 50 && p.keepsMajorities()
 	return p
 }
 
-// typedStream draws Plan.Typed, and strongStream Plan.Strong.
+// typedStream draws Plan.Typed, strongStream Plan.Strong, and batchStream Plan.Batches.
 const (
 	typedStream  = 1 << 20
 	strongStream = 1 << 21
+	batchStream  = 1 << 25
 )
 
 // keepsMajorities reports whether at most one copy of a key can be lost, as a strong bucket with three copies requires.

@@ -69,6 +69,10 @@ func (p *Plan) drawRegions(r *rand.Rand) {
 	p.Nodes, p.Spares, p.Regions = len(founders), len(spares), slices.Concat(founders, spares)
 }
 
+// compresses reports whether a machine compresses its links to other regions. Encoders take time and memory, so only every fourth
+// schedule has them, and every fourth machine goes without. It draws nothing, so that seeds keep their schedules.
+func (p *Plan) compresses(machine int) bool { return p.Seed%4 == 1 && machine%4 != 0 }
+
 // drawRegionChanges draws changes of members and regions. Either members leave or one loses its disk, never both: a region
 // that has shrunk to one member acknowledges local writes with one copy.
 func (p *Plan) drawRegionChanges(r *rand.Rand) {

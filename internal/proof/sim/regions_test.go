@@ -11,14 +11,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // withRegions runs a test on a ready cluster with so many members in each of the three regions.
 func withRegions(t *testing.T, seed uint64, members int, test func(*testing.T, *world)) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("-short is for the race detector, which learns nothing from long waits")
-	}
+	tier.SkipRace(t, "it mostly waits")
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(Plan{

@@ -30,6 +30,7 @@ func Run(p Plan, log *slog.Logger) *Result {
 	w.breach(w.play(res))
 	w.breach(w.close())
 	res.Faults = w.counted()
+	w.reportBreaks()
 	w.history.Options.Skew, w.history.Options.Jump = w.skew(), w.jumped()
 	res.Violations = w.history.Judge()
 	res.Simulated = w.since()
@@ -40,14 +41,17 @@ func (w *world) play(res *Result) error {
 	if err := errors.Join(w.startAll(), w.ready(), w.makeBuckets()); err != nil {
 		return err
 	}
+	o := w.workloadOptions()
+	c := workload.Start(o, w.history)
+	w.workload = c
 	if w.plan.OS {
+		for _, m := range w.members {
+			m.sync() // no power cut takes the buckets' properties
+		}
 		stop := make(chan struct{})
 		defer close(stop)
 		w.ghosts.Go(func() { w.sync(stop) })
 	}
-	o := w.workloadOptions()
-	c := workload.Start(o, w.history)
-	w.workload = c
 	w.change(w.strike)
 	w.clear()
 	w.note("healed")

@@ -16,6 +16,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // simulate runs a schedule in a bubble of its own.
@@ -164,7 +166,7 @@ func number(t *testing.T, name string, usual uint64) uint64 {
 // it prints.
 func TestSchedules(t *testing.T) {
 	n, first := number(t, "DUNLIN_SCHEDULES", 4), number(t, "DUNLIN_SEED", rand.Uint64()>>16)
-	if testing.Short() {
+	if tier.Race {
 		n = min(n, 2)
 	}
 	t.Logf("seeds %d to %d", first, first+n-1)
@@ -213,7 +215,7 @@ func TestRegressions(t *testing.T) {
 		}
 	}
 	switch {
-	case testing.Short():
+	case tier.Race:
 		seeds = seeds[:1]
 	case os.Getenv("DUNLIN_REPEAT") == "":
 		seeds = seeds[len(seeds)-2:]

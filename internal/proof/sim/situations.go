@@ -19,6 +19,7 @@ type situation struct {
 // situations are drawn in this order, each from a stream of its own: one that is off changes nothing in the others.
 var situations = []situation{
 	{"retries", 30, 1043, (*Plan).drawRetries},
+	{"removals", 15, 1081, (*Plan).drawRemovals},
 	{"storage", 8, 1044, (*Plan).drawStorage},
 	{"restores", 8, 1047, (*Plan).drawRestores},
 	{"members", 8, 1048, (*Plan).drawMembers},
@@ -27,6 +28,7 @@ var situations = []situation{
 	{"clocks", 5, 1051, (*Plan).drawClocks},
 	{"copies", 0, 1052, (*Plan).drawCopies},
 	{"regions", 6, 1054, (*Plan).drawRegions},
+	{"followers", 30, 3379, (*Plan).drawFollowers},
 }
 
 func (p *Plan) drawSituations() {
@@ -111,7 +113,7 @@ func (p *Plan) drawReaping(*rand.Rand) {
 // drawClocks draws clocks that are hours apart, and jump by hours, beside all other faults. Requests are not repeated: for how long they
 // are remembered depends on the clocks.
 func (p *Plan) drawClocks(r *rand.Rand) {
-	if p.strength["contest"] > 0 {
+	if p.strength["contest"]+p.strength["strand"] > 0 {
 		return
 	}
 	p.Retries = false

@@ -9,14 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/proof/workload"
 )
 
 // Locks are released, or left to expire. After the hour in which a retry may come, no node holds a record of them.
 func TestLocksLeaveNothingBehind(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short is for the race detector, which learns nothing from long waits")
-	}
+	tier.SkipRace(t, "it mostly waits")
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(Plan{Seed: 1, Nodes: 3, Zones: 1, Parts: 8, Skew: 5 * time.Second}, slog.New(slog.DiscardHandler))
 		must := func(err error) {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/netip"
@@ -24,7 +23,7 @@ import (
 
 const (
 	readyLimit  = 2 * time.Minute  // from the start, or from the healing, to a node that is ready
-	settleLimit = 10 * time.Minute // from the healing to equal replicas and no hints
+	settleLimit = 3 * time.Minute  // from ready nodes to equal replicas and no hints: twice what the manual gives after a split
 	settleFor   = 3 * time.Second  // that it must last
 	reapLimit   = 20 * time.Minute // to the last tombstone
 	lastTimers  = time.Minute      // memberlist's last probes end by their own timeouts
@@ -52,13 +51,15 @@ type world struct {
 	cuts     map[link]int // how many faults cut it
 	streams  map[link]int // the same, but for gossip
 	storms   []netFaults
-	counts   map[string]int // faults
-	losses   int            // nodes that were lost with their disks
+	synced   map[string]time.Duration // by machine: when its disk was last synced, by the workload's clock
+	counts   map[string]int           // faults
+	losses   int                      // nodes that were lost with their disks
 	workload *workload.Workload
 	fallen   bool              // a majority was lost at once
 	back     map[uint64]*table // by epoch: what a cancelling is to bring back
 	won      map[uint64]string // by epoch: the change that was told that it is that epoch
 	shared   sharedEpochs
+	breaks   map[string]*checker.Break // by What, in the world's time
 
 	newcomers atomic.Int32 // strikes of that name
 }
@@ -67,8 +68,9 @@ func newWorld(p Plan, log *slog.Logger) *world {
 	w := &world{
 		plan: p, log: log, begin: time.Now(), fabric: newFabric(p.Seed),
 		cuts: map[link]int{}, streams: map[link]int{}, counts: map[string]int{}, won: map[uint64]string{}, shared: newSharedEpochs(), back: map[uint64]*table{},
+		synced: map[string]time.Duration{}, breaks: map[string]*checker.Break{},
 	}
-	w.history = &checker.History{Title: p.String(), Options: checker.Options{N: 3, Lossy: p.OS, Wiped: p.changing()}}
+	w.history = &checker.History{Title: p.String(), Options: checker.Options{N: 3, Wiped: p.changing()}}
 	if p.LWW {
 		w.history.Options.LWW = []string{bucketLWW}
 	}
@@ -113,19 +115,6 @@ func (w *world) count(fault, format string, args ...any) {
 func (w *world) breach(err error) {
 	if err != nil {
 		w.history.Breach("", fmt.Sprintf("after %v: %v", w.since(), err))
-	}
-}
-
-// sync lets the operating systems write back what was not synced, now and then, until stop is closed.
-func (w *world) sync(stop <-chan struct{}) {
-	rnd := rand.New(rand.NewPCG(w.plan.Seed, 3))
-	for {
-		select {
-		case <-time.After(time.Duration(1+rnd.IntN(5000)) * time.Millisecond):
-			w.members[rnd.IntN(len(w.members))].sync()
-		case <-stop:
-			return
-		}
 	}
 }
 
@@ -219,6 +208,9 @@ func (w *world) workloadOptions() workload.Options {
 	if p.LWW {
 		o.LWW = bucketLWW
 	}
+	if p.Batches {
+		o.BatchClients = 1
+	}
 	if p.Typed {
 		o.TypedClients = min(p.Clients, 3)
 	}
@@ -228,6 +220,7 @@ func (w *world) workloadOptions() workload.Options {
 	for _, m := range w.members {
 		o.Nodes = append(o.Nodes, workload.Node{Name: m.name, Region: m.region, URL: m.url, Out: func() bool { return !m.is(serving) }})
 	}
+	o.Followed, o.FollowPause = p.followed(o), p.FollowPause
 	return o
 }
 

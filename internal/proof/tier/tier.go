@@ -22,10 +22,17 @@ func Heavy(t testing.TB) {
 	}
 }
 
-// Seeds returns how many of n seeds a randomized test tries: all, or an eighth with -short. The race detector runs with -short,
-// and is ten times as slow.
+// SkipRace skips a test under the race detector, and says why the detector would learn nothing or spoil the result.
+func SkipRace(t testing.TB, why string) {
+	t.Helper()
+	if Race {
+		t.Skip("not with the race detector: " + why)
+	}
+}
+
+// Seeds returns how many of n seeds a randomized test tries: all, or an eighth under the race detector, which is ten times as slow.
 func Seeds(n uint64) uint64 {
-	if testing.Short() {
+	if Race {
 		return max(n/8, 1)
 	}
 	return n

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/checker"
 )
 
 // faults does to processes and networks what operators, kernels and power supplies do. All is done by one goroutine,
@@ -228,11 +230,20 @@ func (f *faults) kill(members ...*member) {
 		f.must(m.ended(killLimit))
 		f.kills++
 		f.count("kill -9")
+		f.mayEndCursors(m)
 		if time.Since(m.begun) < startUp {
 			f.count("kill -9 of a node that started")
 		}
 		f.note("kill -9 of %s, which ran for %v", m.Name, time.Since(m.begun).Round(time.Millisecond))
 		f.later(m, m.stopping)
+	}
+}
+
+// mayEndCursors notes a kill without fsync. The node cannot tell it from a power cut, so its logs of changes may begin anew.
+func (f *faults) mayEndCursors(m *member) {
+	if f.opt.Durability == "os" {
+		now := f.clients.Since()
+		f.history.AddBreak(checker.Break{Span: checker.Span{From: now, To: now}, Losses: 2, What: "kill -9 of " + m.Name})
 	}
 }
 

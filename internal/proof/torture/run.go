@@ -20,6 +20,8 @@ const (
 	bucketLWW = "torture-lww"
 	keys      = 64
 	tellPause = 10 * time.Second
+	// followPause is the average time between two pages of a follower. Each bucket has one.
+	followPause = 300 * time.Millisecond
 	// maxStrongClients keeps the search for an order of concurrent requests short.
 	maxStrongClients = 6
 )
@@ -92,7 +94,7 @@ func (r *run) count(what string) { r.counts[what]++ }
 
 func (r *run) operations() (n int) {
 	for what, k := range r.clients.Counts() {
-		if !strings.HasPrefix(what, "status ") && what != "repeats" {
+		if !strings.HasPrefix(what, "status ") && !strings.HasPrefix(what, "page ") && what != "repeats" {
 			n += k
 		}
 	}
@@ -157,13 +159,15 @@ func (r *run) workload() workload.Options {
 	if r.opt.Durability == "os" { // such nodes refuse strong buckets
 		strongClients = 0
 	}
-	return workload.Options{
+	o := workload.Options{
 		Nodes: r.reachable(), Clients: r.opt.Clients, TypedClients: (r.opt.Clients + 2) / 3, StrongClients: min(strongClients, maxStrongClients),
-		Keys: keys, Bucket: bucket, LWW: bucketLWW, Seed: r.opt.Seed,
+		BatchClients: (r.opt.Clients + 3) / 4, Keys: keys, Bucket: bucket, LWW: bucketLWW, Seed: r.opt.Seed,
 		N: replicas, StrictR: r.r, StrictW: r.w, Least: true, ValueSize: 2000, Once: 10, MaxOnce: 2000, Wear: 200, Sessions: true,
 		Pause: 5 * time.Millisecond, Timeout: 2 * time.Second,
 		Client: func(int) *http.Client { return r.client(4 * time.Second) },
 	}
+	o.Followed, o.FollowPause = o.AllBuckets(), followPause
+	return o
 }
 
 func (r *run) play(ctx context.Context) (*Result, error) {

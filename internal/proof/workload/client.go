@@ -20,14 +20,16 @@ import (
 // client is one of the workload.
 type client struct {
 	*Workload
-	id     int
-	rnd    *rand.Rand
-	http   *http.Client
-	memory map[string]seen // what it keeps from earlier answers, by bucket and key
-	late   []late          // acknowledged writes that it may send again, the latest at the end
-	once   []place         // keys that it wrote once, and may delete
-	n      int
-	only   *Node // that it asks; nil: any
+	id      int
+	rnd     *rand.Rand
+	http    *http.Client
+	memory  map[string]seen // what it keeps from earlier answers, by bucket and key
+	late    []late          // acknowledged writes that it may send again, the latest at the end
+	once    []place         // keys that it wrote once, and may delete
+	n       int
+	only    *Node // that it asks; nil: any
+	retryAt *Node // takes the place of only after the first attempt of a write; may be nil
+	reads   int
 
 	region   string // of the nodes that it asks now; empty: there are no regions
 	renewals int    // of its session
@@ -84,6 +86,8 @@ type seen struct {
 type place struct {
 	bucket, key string
 	strict      bool
+	everywhere  bool // a strict write asks for all primaries
+	least       bool // a sloppy request asks for as few replicas as it may
 }
 
 func (p place) name() string { return checker.KeyName(p.bucket, p.key) }
@@ -178,9 +182,11 @@ func (c *client) query(p place, letter string) (q string, least int) {
 	switch {
 	case p.strict && letter == "r":
 		n = c.opt.StrictR
+	case p.everywhere:
+		n = c.opt.N
 	case p.strict:
 		n = c.opt.StrictW
-	case c.opt.Least && c.rnd.IntN(2) == 0:
+	case p.least, c.opt.Least && c.rnd.IntN(2) == 0:
 		n = 1
 	}
 	if letter == "w" {
@@ -193,10 +199,19 @@ func (c *client) query(p place, letter string) (q string, least int) {
 	if p.strict && letter == "w" { // a delete without a context, and a retry, read first
 		q += "&r=" + c.quorum(p, c.opt.StrictR)
 	}
+	if p.least {
+		q += "&r=1"
+	}
 	if p.strict && c.opt.Words {
 		n = min(n, max(2, c.opt.LeastW))
 	}
 	return q, n
+}
+
+// byPrimaries turns a strict query into one that allows fallbacks, and asks for as many primaries by pr or pw. That promises the same.
+func byPrimaries(query string) string {
+	quorum, _, _ := strings.Cut(query[1:], "&")
+	return strings.Replace(query, "&sloppy=false", "&p"+quorum, 1)
 }
 
 func (c *client) quorum(p place, n int) string {
@@ -219,14 +234,12 @@ func (c *client) get(p place) (seen, bool) {
 		Session: c.number(), Region: c.region,
 	}
 	query, _ := c.query(p, "r")
+	if c.reads++; c.reads%3 == 0 {
+		query = byPrimaries(query)
+	}
 	a, err := c.send(request{method: "GET", path: p.path() + query}, o)
 	o.End = c.Since()
-	if err == nil && (a.status == 200 || a.status == 300 || a.status == 404) {
-		o.Outcome, o.Answer, o.Degraded = checker.Acked, a.header.Get("Dunlin-Context"), a.header.Get("Dunlin-Degraded") != ""
-		if o.Got, o.Dots, err = a.live(c.opt.typeOf(p.bucket)); err != nil {
-			c.history.Breach(p.name(), fmt.Sprintf("an unreadable answer to %v: %v", o, err))
-		}
-	}
+	c.noteRead(p, o, a, err)
 	c.history.Record(o)
 	c.count("get " + string(o.Outcome))
 	s := seen{token: o.Answer, sure: o.Got, dots: o.Dots}
@@ -236,6 +249,27 @@ func (c *client) get(p place) (seen, bool) {
 	return s, o.Outcome == checker.Acked
 }
 
+// noteRead enters the answer to a read into its record.
+func (c *client) noteRead(p place, o *checker.Operation, a answer, err error) {
+	if err == nil && (a.status == 200 || a.status == 300 || a.status == 404) {
+		o.Outcome, o.Answer, o.Degraded = checker.Acked, a.header.Get("Dunlin-Context"), a.header.Get("Dunlin-Degraded") != ""
+		if o.Got, o.Dots, err = a.live(c.opt.typeOf(p.bucket)); err != nil {
+			c.history.Breach(p.name(), fmt.Sprintf("an unreadable answer to %v: %v", o, err))
+		}
+	}
+}
+
+// noteWrite enters the answer to an attempt of a write into its record.
+func noteWrite(o *checker.Operation, a answer, err error) {
+	switch is := a.outcome(err); is {
+	case checker.Acked:
+		o.Outcome, o.Answer, o.Degraded = is, a.header.Get("Dunlin-Context"), a.header.Get("Dunlin-Degraded") != ""
+		o.Primaries = a.primaries(o)
+	case checker.Unknown:
+		o.Outcome = is
+	}
+}
+
 func (c *client) put(p place, s seen, idempotent bool) {
 	c.n++
 	name := fmt.Sprintf("c%d-%d", c.id, c.n)
@@ -243,6 +277,9 @@ func (c *client) put(p place, s seen, idempotent bool) {
 		name += "i"
 	}
 	query, w := c.query(p, "w")
+	if !idempotent && c.n%3 == 0 { // the read before a retry takes no pr
+		query = byPrimaries(query)
+	}
 	if idempotent && !p.strict && w == 1 { // a retry finds the first write only if R + W > N
 		query += "&r=" + c.quorum(p, c.opt.N)
 	}
@@ -279,15 +316,20 @@ func (c *client) write(p place, o *checker.Operation, q request) string {
 	o.Session, o.Region, o.Each = c.number(), c.region, strings.Contains(q.path, "?w=each")
 	o.Start = c.Since()
 	o.Outcome = checker.None
+	o.Finds = c.finds(o, q)
+	if o.Finds > 0 {
+		q.path += "&trace=true" // for primaries
+	}
 	for o.Attempts == 0 || o.Attempts < cmp.Or(q.attempts, 4) && q.idempotency != "" && o.Outcome != checker.Acked {
-		o.Attempts++
-		a, err := c.sendWrite(q, o)
-		switch is := a.outcome(err); is {
-		case checker.Acked:
-			o.Outcome, o.Answer = is, a.header.Get("Dunlin-Context")
-		case checker.Unknown:
-			o.Outcome = is
+		attempt := q
+		if o.Attempts++; o.Attempts == 1 && q.hasty {
+			attempt = q.withR1()
+		} else if o.Attempts > 1 && o.Typed { // the pause lets timestamps order the attempts
+			time.Sleep(2*time.Millisecond + c.opt.Pause)
 		}
+		a, err := c.sendWrite(attempt, o)
+		c.only = cmp.Or(c.retryAt, c.only)
+		noteWrite(o, a, err)
 		if err == nil && a.status >= 400 {
 			c.count(fmt.Sprintf("status %d", a.status))
 		}
@@ -309,10 +351,10 @@ func (c *client) write(p place, o *checker.Operation, q request) string {
 }
 
 // again repeats a write that was acknowledged earlier. Whatever happened to the key since, it must do nothing. Only where the last writer
-// wins, a sloppy quorum may not know the first attempt, and the second one wins. So it is recorded there.
+// wins, it may miss a first attempt that is in a hint, and then it wins. So it is recorded there.
 func (c *client) again(l late) {
 	q, o := l.request, *l.of
-	o.Again, o.Start, o.Answer = true, c.Since(), ""
+	o.Again, o.Start, o.Answer, o.Primaries = true, c.Since(), "", 0
 	a, err := c.send(q, &o)
 	if c.opt.LWW != "" && o.Bucket == c.opt.LWW {
 		o.Outcome, o.End = a.outcome(err), c.Since()
@@ -328,8 +370,11 @@ func (c *client) again(l late) {
 // takes the first answer.
 func (c *client) sendWrite(q request, o *checker.Operation) (answer, error) {
 	nodes := c.opt.nodesIn(o.Region)
+	start := c.Since()
 	if !q.twice || len(nodes) < 2 {
-		return c.send(q, o)
+		a, err := c.send(q, o)
+		c.noteAttempt(o, start, a, err)
+		return a, err
 	}
 	i := c.rnd.IntN(len(nodes))
 	two := []Node{nodes[i], nodes[(i+1+c.rnd.IntN(len(nodes)-1))%len(nodes)]}
@@ -346,6 +391,9 @@ func (c *client) sendWrite(q request, o *checker.Operation) (answer, error) {
 	}
 	both.Wait()
 	c.learn(answers[:]...)
+	for i := range answers {
+		c.noteAttempt(o, start, answers[i], errs[i])
+	}
 	better := map[checker.Outcome]int{checker.None: 0, checker.Unknown: 1, checker.Acked: 2}
 	if better[answers[1].outcome(errs[1])] > better[answers[0].outcome(errs[0])] {
 		return answers[1], errs[1]

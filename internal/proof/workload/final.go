@@ -48,8 +48,11 @@ func (c *Workload) Conclude(client *http.Client) {
 		if live[bucket] == nil {
 			live[bucket] = map[string]bool{}
 		}
-		if len(k.Values) > 0 || k.Empty {
-			live[bucket][key] = true
+		// A typed key that is deleted but for a stranded attempt keeps that attempt's sibling, and a listing may name it.
+		holdsValue := func(r checker.Replica) bool { return r.Digest != "" && !r.Dead }
+		stranded := c.opt.typeOf(bucket) != "" && slices.ContainsFunc(k.Replicas, holdsValue)
+		if alive := len(k.Values) > 0 || k.Empty; alive || stranded {
+			live[bucket][key] = alive
 		}
 	}
 	for bucket, keys := range live {
@@ -58,6 +61,7 @@ func (c *Workload) Conclude(client *http.Client) {
 		}
 	}
 	c.concludeStrong(client)
+	c.concludeFollowers(client)
 }
 
 // errUnheard is wrapped by errors that say only that somebody does not answer now.
@@ -168,6 +172,7 @@ func Inspect(client *http.Client, base, bucket, key string) (k checker.FinalKey,
 	return k, err
 }
 
+// list checks the listing of a bucket. It must name the keys that are true in live, and may name those that are false.
 func (c *Workload) list(client *http.Client, bucket string, live map[string]bool) error {
 	var names []string
 	for page := "?limit=1000"; page != ""; {
@@ -184,7 +189,9 @@ func (c *Workload) list(client *http.Client, bucket string, live map[string]bool
 			page = "?limit=1000&after=" + url.QueryEscape(doc.Next)
 		}
 	}
-	if want := slices.Sorted(maps.Keys(live)); !slices.Equal(names, want) {
+	optional := func(key string) bool { alive, known := live[key]; return known && !alive }
+	names = slices.DeleteFunc(names, optional)
+	if want := slices.DeleteFunc(slices.Sorted(maps.Keys(live)), optional); !slices.Equal(names, want) {
 		return fmt.Errorf("the listing names %q, alive are %q", names, want)
 	}
 	return nil

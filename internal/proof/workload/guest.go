@@ -50,7 +50,7 @@ type Wish struct {
 func (g Guest) Put(x Wish) bool {
 	one, n := g.client(x.At)
 	name := fmt.Sprintf("g-%d", n)
-	p := place{x.Bucket, x.Key, x.Strict}
+	p := place{bucket: x.Bucket, key: x.Key, strict: x.Strict}
 	query := fmt.Sprintf("?w=%d&timeout=%s", x.W, x.Timeout)
 	if x.Strict {
 		query += "&sloppy=false"
@@ -66,14 +66,14 @@ func (g Guest) Put(x Wish) bool {
 // Read reads a key with the quorum of other clients. It returns the dots of the values, and whether there was an answer.
 func (g Guest) Read(x Wish) (dots []string, ok bool) {
 	one, _ := g.client(x.At)
-	s, ok := one.get(place{x.Bucket, x.Key, x.Strict})
+	s, ok := one.get(place{bucket: x.Bucket, key: x.Key, strict: x.Strict})
 	return s.dots, ok
 }
 
 // Remove reads a key, and deletes what was read, with the quorums of other clients.
 func (g Guest) Remove(x Wish) {
 	one, _ := g.client(x.At)
-	p := place{x.Bucket, x.Key, x.Strict}
+	p := place{bucket: x.Bucket, key: x.Key, strict: x.Strict}
 	if s, ok := one.get(p); ok && s.token != "" {
 		one.delete(p, s)
 	}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"regexp"
 	"strings"
 
 	"github.com/dunlindb/dunlin/internal/proof/checker"
@@ -19,8 +20,17 @@ type request struct {
 	header                                 http.Header // further fields
 
 	twice    bool // to two nodes at the same time
+	hasty    bool // the first attempt has r=1, so that a node which was just cut off applies it
 	attempts int  // at most, if it has an Idempotency-Key; 0: four
 }
+
+// withR1 returns the request with r=1.
+func (q request) withR1() request {
+	q.path = rParameter.ReplaceAllString(q.path, "") + "&r=1"
+	return q
+}
+
+var rParameter = regexp.MustCompile(`&r=\w+`)
 
 type answer struct {
 	status int

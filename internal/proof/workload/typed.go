@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/proof/checker"
 )
@@ -37,6 +38,7 @@ func (o Options) Buckets() map[string]string {
 			out[o.Bucket+"-"+t] = `{"type":"` + t + `"}`
 		}
 	}
+	o.addChanges(out)
 	return out
 }
 
@@ -80,12 +82,17 @@ func (c *client) typedStep() {
 	p := place{bucket: c.opt.Bucket + "-" + t, key: key, strict: c.rnd.IntN(2) == 0}
 	switch {
 	case adds:
-		c.addName(p, t, names-1)
+		p.everywhere = p.strict && c.region == "" && x < 12
+		o := c.addName(p, t, names-1)
+		if p.everywhere = false; len(o.Tries) > 1 && t != "counter" { // while an attempt may still be stranded
+			c.removeName(p, t, names-1)
+		} else if len(o.Tries) > 1 && i == 0 {
+			c.removeAll(p, t)
+		}
 	case x < 60 && t != "counter" && names > 0:
-		n := c.rnd.IntN(names)
-		c.change(p, &checker.Operation{Kind: checker.Delete, Blind: true, Only: nameOf(n)}, changeOf(t, n, false))
+		c.removeName(p, t, c.rnd.IntN(names))
 	case x >= 60 && x < 68 && i == 0: // few keys, since a delete excuses much
-		c.change(p, &checker.Operation{Kind: checker.Delete, Blind: true}, request{method: "DELETE"})
+		c.removeAll(p, t)
 	case x >= 68 && x < 76 && len(c.late) > 0:
 		if l := c.late[c.rnd.IntN(len(c.late))]; c.Since()-l.at < lateFor {
 			c.again(l)
@@ -95,12 +102,18 @@ func (c *client) typedStep() {
 	}
 }
 
-// addName adds a key's n-th name.
-func (c *client) addName(p place, t string, n int) {
-	o, q := &checker.Operation{Kind: checker.Put, Value: nameOf(n)}, changeOf(t, n, true)
+// addName adds a key's n-th name, mostly with an Idempotency-Key.
+func (c *client) addName(p place, t string, n int) *checker.Operation {
+	q := changeOf(t, n, true)
 	if !c.opt.NoRetries && c.rnd.IntN(3) > 0 {
-		q.idempotency, q.twice = p.name()+"/"+o.Value, c.rnd.IntN(4) == 0
+		q.idempotency, q.twice, q.hasty = p.name()+"/"+nameOf(n), c.rnd.IntN(4) == 0, c.rnd.IntN(2) == 0
 	}
+	return c.add(p, t, n, q)
+}
+
+// add sends the request q, which adds the n-th name.
+func (c *client) add(p place, t string, n int, q request) *checker.Operation {
+	o := &checker.Operation{Kind: checker.Put, Value: nameOf(n), Increment: t == "counter"}
 	q = c.change(p, o, q)
 	if q.idempotency != "" && o.Outcome == checker.Acked && p.strict { // only then must a repetition find the receipt
 		q.twice = false
@@ -108,6 +121,8 @@ func (c *client) addName(p place, t string, n int) {
 			c.late = slices.Delete(c.late, 0, maxLate/4)
 		}
 	}
+	time.Sleep(time.Millisecond) // in virtual time, the client's next request could otherwise seem concurrent with this one
+	return o
 }
 
 // change sends a typed write, whose path holds only further parameters, and returns it as it was sent.
@@ -117,7 +132,11 @@ func (c *client) change(p place, o *checker.Operation, q request) request {
 	if q.twice {
 		q.attempts = 1
 	}
+	if q.idempotency != "" {
+		q.path += "&trace=true" // for noteAttempt
+	}
 	o.W, o.Typed, o.Hedged = w, true, q.twice
+	o.Everywhere = p.strict && c.region == "" && (p.everywhere || c.opt.StrictW == c.opt.N)
 	c.write(p, o, q)
 	return q
 }
@@ -133,10 +152,20 @@ func changeOf(t string, n int, add bool) request {
 		return request{method: "POST", body: fmt.Sprintf(`{"add":[%q]}`, nameOf(n))}
 	case t == "set":
 		return request{method: "POST", body: fmt.Sprintf(`{"remove":[%q]}`, nameOf(n))}
+	case add && isObject(n):
+		return request{method: "PATCH", body: fieldPatch(n, "{}")}
 	case add:
-		return request{method: "PATCH", body: fmt.Sprintf(`{"group%d":{%q:true}}`, n%3, nameOf(n))}
+		return request{method: "PATCH", body: fieldPatch(n, "true")}
 	}
-	return request{method: "PATCH", body: fmt.Sprintf(`{"group%d":{%q:null}}`, n%3, nameOf(n))}
+	return request{method: "PATCH", body: fieldPatch(n, "null")}
+}
+
+// isObject reports whether a document holds the n-th name as an object. The others are true. A field that is false is no name.
+func isObject(n int) bool { return n%2 == 0 }
+
+// fieldPatch returns the patch that sets the field of the n-th name.
+func fieldPatch(n int, value string) string {
+	return fmt.Sprintf(`{"group%d":{%q:%s}}`, n%3, nameOf(n), value)
 }
 
 // names returns the names in the answer to a read of a typed key. A name that a counter has counted twice is there twice.
@@ -155,9 +184,10 @@ func (a answer) names(t string) (names []string, err error) {
 			names = append(names, slices.Repeat([]string{nameOf(n)}, int(count%4))...)
 		}
 	default:
-		var groups map[string]map[string]bool
+		var groups map[string]map[string]any
 		err = json.Unmarshal([]byte(a.body), &groups)
 		for _, group := range slices.Sorted(maps.Keys(groups)) {
+			maps.DeleteFunc(groups[group], func(_ string, value any) bool { return value == false })
 			names = append(names, slices.Sorted(maps.Keys(groups[group]))...)
 		}
 	}

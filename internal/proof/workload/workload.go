@@ -38,12 +38,14 @@ type Options struct {
 	TypedClients int
 	// StrongClients are further clients, who use a strong bucket. At most Clients.
 	StrongClients int
-	Keys          int // of each bucket
-	Bucket        string
-	LWW           string        // another bucket, in which the last writer wins; empty: none
-	Pause         time.Duration // between two operations of a client, on average
-	Timeout       time.Duration // of a request, as a parameter
-	N             int           // replicas of a key
+	// BatchClients are further clients, who read and write the keys of Clients in batches. At most Clients.
+	BatchClients int
+	Keys         int // of each bucket
+	Bucket       string
+	LWW          string        // another bucket, in which the last writer wins; empty: none
+	Pause        time.Duration // between two operations of a client, on average
+	Timeout      time.Duration // of a request, as a parameter
+	N            int           // replicas of a key
 	// StrictR and StrictW are the quorums of strict requests, together more than N.
 	StrictR, StrictW int
 	// Words: strict requests name their quorums in words, which mean another number when a bucket gets another number of
@@ -67,6 +69,9 @@ type Options struct {
 	Wear int
 	// Churn is how often, in percent, such a key is deleted as soon as it was written.
 	Churn int
+	// Followed are the buckets that have a follower, and FollowPause is the average time between two of its pages.
+	Followed    []string
+	FollowPause time.Duration
 	// ValueSize is about the size of the largest values.
 	ValueSize int
 	Seed      uint64
@@ -79,6 +84,8 @@ type Workload struct {
 	begin   time.Time
 	stop    context.CancelFunc
 	wg      sync.WaitGroup
+
+	followers []*follower
 
 	mu         sync.Mutex
 	idempotent map[string]int // writes with an Idempotency-Key by key
@@ -112,12 +119,16 @@ func Start(opt Options, history *checker.History) *Workload {
 	for id := range opt.Clients {
 		c.start(ctx, id, uint64(id), (*client).step)
 	}
+	for id := range opt.BatchClients {
+		c.start(ctx, id, 9<<40+uint64(id), (*client).batchStep)
+	}
 	for id := range opt.TypedClients {
 		c.start(ctx, id, 1<<40+uint64(id), (*client).typedStep)
 	}
 	for id := range opt.StrongClients {
 		c.start(ctx, id, 3<<40+uint64(id), (*client).strongStep)
 	}
+	c.startFollowers(ctx)
 	return c
 }
 

@@ -82,7 +82,8 @@ func New(o Options) (*Guard, error) {
 			ErrMinFree, minFree>>20, o.Path, total>>20)
 	}
 	if 0 < o.MinFree && o.MinFree < g.floor {
-		o.Logger.Warn("min-free is too small to be safe, more is kept free", "op", "statfs", "min_free", o.MinFree, "kept_free", g.floor)
+		o.Logger.Warn("min-free is too small to be safe, so the node keeps more free; raise --min-free",
+			"op", "statfs", "min_free", o.MinFree, "kept_free", g.floor)
 	}
 	return g, nil
 }
@@ -216,7 +217,8 @@ func (g *Guard) measureLocked() {
 	reserve := g.opt.Reserve()
 	free, total, err := g.opt.Statfs(g.opt.Path)
 	if err != nil {
-		g.opt.Logger.Warn("cannot measure the free space of the disk", "op", "statfs", "err", err)
+		g.opt.Logger.Warn("cannot measure the free space of the disk, so the node may fill it; check the data directory",
+			"op", "statfs", "err", err)
 		return
 	}
 	minFree := g.opt.MinFree
@@ -234,7 +236,7 @@ func (g *Guard) measureLocked() {
 	attrs := []any{"op", "statfs", "level", int(level), "free", free, "in_flight", g.InFlight(), "min_free", g.Mark(NoClient)}
 	switch {
 	case level > old:
-		g.opt.Logger.Error("the disk is getting full, refusing writes", attrs...)
+		g.opt.Logger.Error("the disk is getting full, so the node refuses writes; free space, enlarge the disk, or add nodes", attrs...)
 	case level < old:
 		g.opt.Logger.Info("the disk has more room again", attrs...)
 	}

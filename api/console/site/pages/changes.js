@@ -1,6 +1,6 @@
-import { curl, reason, request, withQuery } from '../api.js';
+import { curl, live, reason, request, withQuery } from '../api.js';
 import { nodeName } from '../chart.js';
-import { cluster, follow, owners } from '../cluster.js';
+import { cluster, follow, owners, stale } from '../cluster.js';
 import { card, command, field, form, h, notice, put, refresh, select, table } from '../dom.js';
 import { bytes, count, duration, number, percent, quote } from '../format.js';
 import { drawRing } from '../ring.js';
@@ -33,6 +33,7 @@ function changeForm({ action, node, region }) {
 }
 
 function progress() {
+  if (stale()) return notice('plain', 'The page does not know whether a change is under way.');
   const moving = owners().flatMap(({ name, transfers }) => (transfers?.changing ? { name, ...transfers } : []));
   if (!moving.length) return notice('good', 'No change is under way.');
   const waiting = [...new Set(moving.flatMap((t) => t.waiting_for))];
@@ -74,6 +75,8 @@ export async function changesPage(main, query, signal) {
   }, signal);
   if (!change.node && !change.region) return;
   const path = withQuery('cluster/plan', change);
-  const answer = await request(path, { signal });
-  put(planned, answer.ok ? describe(answer.json, change) : notice('bad', reason(answer)), command(curl(path)));
+  await live(5000, async () => {
+    const answer = await request(path, { signal });
+    refresh(planned, answer.ok ? describe(answer.json, change) : notice('bad', reason(answer)), command(curl(path)));
+  }, signal);
 }

@@ -1,5 +1,9 @@
 import { setToken, token } from '../api.js';
+import { cluster } from '../cluster.js';
 import { card, command, field, form, h, notice, put } from '../dom.js';
+
+/** The nodes of `dunlin dev` are open, and listen on loopback. */
+const mayBeDev = () => cluster.members.some((m) => m.access === 'open' && m.addresses?.http.startsWith('127.0.0.1:'));
 
 /** The form that takes a token. */
 export function login() {
@@ -14,5 +18,8 @@ export function login() {
   return card('Log in', 'The token stays in this tab, and is forgotten when you close it.',
     form(submit, field('Token', input), h('button', { class: 'primary' }, 'Log in')), refusal,
     h('p', { class: 'note' }, 'With the cluster’s secret in DUNLIN_SECRET_FILE, this prints a token for five minutes:'),
-    command('dunlin token operator'));
+    command('dunlin token operator'),
+    mayBeDev() && [
+      h('p', { class: 'note' }, 'The nodes of a plain dunlin dev have no secret. Stop dev, and start it again like this. It keeps its data, and prints a token.'),
+      command("dunlin dev -- sh -c 'dunlin token operator && exec cat'")]);
 }

@@ -1,37 +1,20 @@
-import { curl, every, request, withQuery } from '../api.js';
-import { lines, nodeName } from '../chart.js';
-import { cluster, follow, owners, regional, silent } from '../cluster.js';
-import { badge, card, command, h, put, refresh, table } from '../dom.js';
-import { bytes, clock, duration, number } from '../format.js';
+// The first page: the ring, the members, their last hour and the last events.
+
+import { curl, live, withQuery } from '../api.js';
+import { nodeName } from '../chart.js';
+import { cluster, follow, owners, regional, silent, stale } from '../cluster.js';
+import { card, command, h, put, refresh, table, tile } from '../dom.js';
+import { eventList, loadEvents } from '../events.js';
+import { ago, bytes, clock, duration, number } from '../format.js';
+import { charts, hasHistory, loadHistories } from '../history.js';
+import { nodeLink, stateBadge } from '../member.js';
 import { regionTable } from '../regions.js';
 import { drawRing } from '../ring.js';
-import { isFull } from '../verdict.js';
 import { dataCard } from './data.js';
 
 /** @typedef {import('../cluster.js').Member} Member */
-/** @typedef {import('../cluster.js').Sample} Sample */
 
 const CHARTED = 6; // members in the charts at first
-const HOUR = 3600 * 1000;
-const STEP = 10 * 1000;
-
-/** @type {{field: Exclude<keyof Sample, 'time'>, title: string, metric: string, unit?: number, format: (v: number) => string}[]} */
-const FIGURES = [
-  { field: 'requests', title: 'Requests a second', metric: 'dunlin_http_requests_total', format: (v) => number(v, v < 10 ? 1 : 0) },
-  { field: 'p99_ms', title: '99 % are answered within', metric: 'dunlin_http_request_seconds', format: duration },
-  { field: 'errors', title: 'Errors (5xx) a second', metric: 'dunlin_http_requests_total', format: (v) => number(v, 1) },
-  { field: 'hints', title: 'Hints held for others', metric: 'dunlin_storage_hints', format: number },
-  { field: 'disk_free', title: 'Free disk', metric: 'dunlin_storage_free_bytes', unit: 2 ** 30, format: bytes },
-];
-
-/** @param {Member} m */
-function state(m) {
-  if (!owners().includes(m)) return badge('plain', m.state);
-  if (silent(m)) return badge('bad', m.silent_since ? `silent since ${clock(m.silent_since)}` : 'silent');
-  if (m.ready === false) return [badge('warn', 'not ready'), h('small', {}, m.reason)];
-  if (m.degraded?.length) return h('span', { title: m.degraded.join('\n') }, isFull(m) ? badge('bad', 'disk full') : badge('warn', 'degraded'));
-  return badge('good', m.state === 'member' ? 'answers' : m.state);
-}
 
 /**
  * Marks a figure that stands out.
@@ -41,20 +24,20 @@ function state(m) {
 const marked = (text, high) => (high ? h('b', { class: 'high', title: 'Higher than it should be' }, text) : text);
 
 /**
- * @param {Set<string>} charted
- * @param {() => unknown} changed
+ * @param {Member[]} charted
+ * @param {(m: Member) => unknown} toggle
  */
-function memberTable(charted, changed) {
-  if (!cluster.whole) return table(['Node', 'State'], cluster.members.map((m) => [nodeName(m.name), state(m)]));
+function memberTable(charted, toggle) {
+  if (!cluster.whole) return table(['Node', 'State'], cluster.members.map((m) => [nodeLink(m), stateBadge(m)]));
   const p99s = cluster.members.flatMap((m) => m.vitals?.p99_ms || []).sort((a, b) => a - b);
   const usual = p99s[(p99s.length - 1) >> 1];
   const row = (/** @type {Member} */ m) => {
     const v = m.vitals;
-    const toggle = () => { if (!charted.delete(m.name)) charted.add(m.name); changed(); };
     return [
-      h('label', { class: 'pick' }, h('input', { type: 'checkbox', id: `chart-${m.id}`, title: 'Show in the charts', checked: charted.has(m.name), change: toggle }),
-        nodeName(m.name), (m.region || m.zone) && h('small', {}, [m.region, m.zone].filter(Boolean).join(' · '))),
-      state(m),
+      h('span', { class: 'pick' },
+        h('input', { type: 'checkbox', id: `chart-${m.id}`, title: `Show ${m.name} in the charts and events`, checked: charted.includes(m), change: () => toggle(m) }),
+        nodeLink(m), (m.region || m.zone) && h('small', {}, [m.region, m.zone].filter(Boolean).join(' · '))),
+      stateBadge(m),
       ...(v ? [number(v.requests, 1), v.p99_ms ? marked(duration(v.p99_ms), v.p99_ms > 10 && v.p99_ms > 3 * usual) : '–',
         marked(number(v.errors, 1), v.errors > 0), bytes(v.disk_free), number(v.hints)] : Array(5).fill('–')),
       m.started ? clock(m.started) : '–'];
@@ -64,48 +47,57 @@ function memberTable(charted, changed) {
   return table(['Node', 'State', 'Req/s#', 'p99#', 'Errors/s#', 'Free disk#', 'Hints#', 'Started#'], sorted.map(row));
 }
 
-/** @param {{node: string, samples: Sample[]}[]} histories */
-function charts(histories) {
-  const times = histories.flatMap((x) => [x.samples[0], x.samples[x.samples.length - 1]]).filter(Boolean).map((s) => Date.parse(s.time));
-  const to = times.length ? Math.max(...times) : Date.now();
-  const span = [HOUR / 30, HOUR / 12, HOUR / 4].find((ms) => to - ms <= Math.min(...times)) ?? HOUR; // a young cluster has no hour yet
-  return FIGURES.map(({ field, title, metric, unit = 1, format }) => h('figure', {},
-    h('figcaption', {}, title, h('small', {}, metric)),
-    lines(histories.map(({ node, samples }) => ({
-      name: node,
-      points: samples.map((s) => /** @type {[number, number]} */ ([Date.parse(s.time), s[field]])).filter(([t]) => t >= to - span),
-    })), { from: to - span, to, step: STEP, unit, format })));
+function tiles() {
+  const all = owners();
+  const reports = stale() ? [] : all.flatMap(({ name, vitals }) => (vitals ? { name, ...vitals } : []));
+  const sum = (/** @type {'requests' | 'errors'} */ field) => reports.reduce((total, v) => total + v[field], 0);
+  const [fullest] = [...reports].sort((a, b) => a.disk_free - b.disk_free);
+  const backup = cluster.lastBackup;
+  return [
+    tile('Members', !stale() && `${all.filter((m) => !silent(m)).length} of ${all.length}`, !stale() && 'answer'),
+    tile('Requests a second', fullest && number(sum('requests'), 1), fullest && (sum('errors') ? `${number(sum('errors'), 1)} of them fail` : 'none fails')),
+    tile('Least free disk', fullest && bytes(fullest.disk_free), fullest && `on ${fullest.name}`),
+    backup ? tile('Last good backup', ago(backup), `began ${clock(backup)}`)
+      : tile('Last good backup', !stale() && 'none', !stale() && ['run ', h('code', {}, 'dunlin backup')])];
 }
 
 /** @type {import('../app.js').Page} */
 export async function nodesPage(main, _query, signal) {
-  const charted = new Set(owners().slice(0, CHARTED).map((m) => m.name));
-  const [ring, members, legend, history] = [h('div', { class: 'centre' }), h('div', { class: 'members' }), h('span', { class: 'legend' }), h('div', { class: 'charts' })];
+  /** @type {Map<string, boolean>} What the user has ticked, by name. */
+  const picked = new Map();
+  const charted = () => owners().filter((m, i) => picked.get(m.name) ?? i < CHARTED);
+  const [ring, members, figures] = [h('div', { class: 'centre' }), h('div', { class: 'members' }), h('div', { class: 'tiles' })];
+  const [legend, history, events] = [h('span', { class: 'legend' }), h('div', { class: 'charts' }), h('div', { class: 'events', tabindex: 0 })];
   const regions = h('div', { id: 'regions' });
-  /** @type {Map<string, {node: string, samples: Sample[]}>} The last hour of a node stays while the node is silent. */
-  const known = new Map();
   const load = async () => {
-    await Promise.all(owners().filter((m) => charted.has(m.name) && m.vitals).map(async ({ name }) => {
-      const answer = await request(withQuery('cluster/history', { node: name }), { signal });
-      if (answer.ok) known.set(name, answer.json);
-    }));
-    const shown = [...charted].flatMap((name) => known.get(name) ?? []);
-    refresh(legend, shown.map((x) => nodeName(x.node)));
-    refresh(history, charts(shown));
+    await Promise.all([loadHistories(charted(), signal), loadEvents(charted(), signal)]);
+    refresh(legend, charted().filter(hasHistory).map((m) => nodeName(m.name)));
+    refresh(history, charts(charted()));
+    refresh(events, eventList(charted()));
   };
+  const toggle = (/** @type {Member} */ { name }) => {
+    picked.set(name, !charted().some((m) => m.name === name));
+    return load();
+  };
+  const ofNode = (/** @type {string} */ path) => command(curl(withQuery(path, { node: cluster.node })));
   put(main, h('div', { class: 'split' },
-    card('Ring', `An arc is a member, with the share of all keys that it holds. ${regional() ? 'Each region has an inner band, which' : 'The inner band'} is the hash space.`,
-      ring, cluster.whole && command(curl('cluster/ring'))),
-    h('div', { class: 'stack' }, regions,
-      card('Members', cluster.whole ? 'Requests for keys in the last ten seconds.' : 'Your token may not read the members’ reports.',
-        members, command(curl(cluster.whole ? 'cluster/overview' : 'cluster/members'))),
-      cluster.whole && dataCard(signal),
-      cluster.whole && card('The last hour', legend, history, command(curl(withQuery('cluster/history', { node: cluster.node })))))));
+    h('div', { class: 'pillar' },
+      card('Ring', `An arc is a member, with the share of all keys that it holds. ${regional() ? 'Each region has an inner band, which' : 'The inner band'} is the hash space.`,
+        ring, cluster.whole && command(curl('cluster/ring'))),
+      regions),
+    h('div', { class: 'pillar' }, cluster.whole && figures,
+      card('Members', cluster.whole ? 'Requests for keys in the last ten seconds. A name leads to the node’s page.' : 'Your token may not read the members’ reports.',
+        members, command(curl(cluster.whole ? 'cluster/overview' : 'cluster/members'))))),
+  cluster.whole && [
+    card('The last hour', legend, history, ofNode('cluster/history')),
+    h('div', { class: 'split' }, dataCard(signal),
+      card('Last events', 'What the ticked members have seen since their start.', events, ofNode('cluster/events')))]);
   follow(() => {
     refresh(ring, drawRing());
+    refresh(figures, tiles());
     refresh(regions, cluster.regions.length > 0
       && card('Regions', `A region holds every write of ${cluster.region} that is older than its lag. Up to 30 s is normal.`, regionTable()));
-    refresh(members, memberTable(charted, load));
+    refresh(members, memberTable(charted(), toggle));
   }, signal);
-  if (cluster.whole) await new Promise((loaded) => { every(STEP / 2, () => load().then(loaded), signal); });
+  if (cluster.whole) await live(5000, load, signal);
 }

@@ -1,5 +1,5 @@
-import { curl, reason, request, token } from '../api.js';
-import { badge, card, command, h, notice, put, table } from '../dom.js';
+import { curl, live, reason, request, token } from '../api.js';
+import { badge, card, command, h, notice, put, refresh, table } from '../dom.js';
 import { clock, list } from '../format.js';
 import { login } from './login.js';
 
@@ -25,7 +25,7 @@ function outcomeOf(answer) {
 
 /** @type {import('../app.js').Page} */
 export async function usersPage(main, _query, signal) {
-  if (!token()) return put(main, notice('plain', 'Users and tokens need the right admin to *, also on a node that requires no login.'), login());
+  if (!token()) return put(main, notice('plain', 'Only an admin of all buckets may see users and tokens, even on a node that requires no login.'), login());
   const [users, outcome] = [h('div'), h('div', { id: 'outcome', 'aria-live': 'polite' })];
   const change = async (/** @type {string} */ method, /** @type {string} */ path) => {
     const answer = await request(path, { method, signal });
@@ -42,8 +42,8 @@ export async function usersPage(main, _query, signal) {
   };
   const load = async () => {
     const answer = await request('access/users', { signal });
-    put(users, answer.ok ? table(['User', 'Reads', 'Writes', 'Manages', 'Tokens'], answer.json.users.map(row)) : notice('bad', reason(answer)));
+    refresh(users, answer.ok ? table(['User', 'Reads', 'Writes', 'Manages', 'Tokens'], answer.json.users.map(row)) : notice('bad', reason(answer)));
   };
-  await load();
+  await live(5000, load, signal);
   return put(main, card('Users', 'dunlin user add makes a user, and dunlin user set changes its rights.', users, outcome, command(curl('access/users'))));
 }

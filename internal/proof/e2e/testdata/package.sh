@@ -16,10 +16,12 @@ unit() { systemctl show --value -p "$1" dunlin; }
 holds() { [ "$(dunlin kv get demo greeting "$@")" = hello ]; }
 
 sha256sum --check SHA256SUMS
+[ "$(grep -cE ' dunlindb-.*\.(whl|tgz)$' SHA256SUMS)" = 2 ]
 
 : the first installation starts nothing
 dpkg -i dunlin_*.deb
 [ "$(unit ActiveState)" = inactive ]
+dpkg-query --search /usr/lib/systemd/system/dunlin.service
 [ -z "$(systemd-analyze verify --man=no dunlin.service 2>&1 || echo failed)" ]
 systemd-analyze security --offline=true --threshold=20 dunlin.service >/dev/null
 ls /usr/share/{bash-completion/completions/dunlin,zsh/vendor-completions/_dunlin,fish/vendor_completions.d/dunlin.fish}
@@ -82,7 +84,7 @@ install -m 644 systemd/dunlin.service /etc/systemd/system
 mv /var/lib/dunlin /srv/dunlin
 busybox ip address add 192.0.2.1/32 dev lo
 printf 'data: /srv/dunlin\naccess: open\n' >/etc/dunlin/dunlin.yaml
-printf '[Service]\nReadWritePaths=/srv/dunlin\n' >/etc/systemd/system/dunlin.service.d/override.conf
+printf '[Unit]\nRequiresMountsFor=/srv/dunlin\n[Service]\nReadWritePaths=/srv/dunlin\n' >/etc/systemd/system/dunlin.service.d/override.conf
 systemctl enable --now dunlin
 ready
 holds

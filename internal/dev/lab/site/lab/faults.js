@@ -37,21 +37,24 @@ async function writeApart(run, { node, kind, key, text }) {
 /** @type {import('./parts.js').Step} */
 export const split = {
   name: 'split',
+  label: 'Split',
   title: 'The network splits',
   question: 'What if both sides write?',
   text: 'The laboratory cuts n3 off from n1 and n2. Clients on both sides write the same four keys, one in each kind of bucket. Then the cut ends.',
   action: 'Split, write and heal',
+  needs: 'all nodes',
   open: () => ({
     async run(run) {
       run.say('Making the buckets…');
       for (const { bucket, properties } of KINDS) if (properties) await run.bucket(bucket, properties);
       const keys = KINDS.map(({ bucket }) => run.key(bucket));
-      await run.fault('cut?from=n3');
+      const heal = await run.cut('from=n3');
       run.say('Writing on both sides…');
       const apart = await Promise.all(KINDS.map(async ({ kind, sent }, i) => [
         await writeApart(run, { node: 'n1', kind, key: keys[i], text: sent[0] }),
         await writeApart(run, { node: 'n3', kind, key: keys[i], text: sent[1] })]));
-      await run.fault('heal');
+      run.keepScene();
+      await heal();
       run.say('The cut has ended. Waiting for the nodes to meet…');
       await run.connected();
       const rows = await Promise.all(KINDS.map(async ({ kind, lesson }, i) => {
@@ -103,11 +106,13 @@ function strips(attempts, killedAt) {
 /** @type {import('./parts.js').Step} */
 export const crash = {
   name: 'crash',
+  label: 'Crash',
   title: 'A node dies',
   question: 'How long do writes stop?',
   text: 'Four clients write with W = 2. Two of them use n1, so it is the busiest node. After two seconds the laboratory ends it with kill -9. '
     + 'A client whose request fails tries the next node.',
   action: 'Kill the busiest node',
+  needs: 'all nodes',
   open: () => ({
     async run(run) {
       run.say('Writing…');
@@ -115,7 +120,7 @@ export const crash = {
       const kill = async () => {
         await sleep(BEFORE, run.signal);
         const at = performance.now() - log.start;
-        await run.fault('nodes/n1/kill');
+        await run.stop('n1', 'kill');
         log.end = performance.now() + AFTER;
         run.say('n1 is dead. The clients go on…');
         return at;

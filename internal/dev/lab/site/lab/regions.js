@@ -25,6 +25,7 @@ async function timeWrites(run, node, w) {
 /** @type {import('./parts.js').Step} */
 export const local = {
   name: 'local',
+  label: 'Local speed',
   title: 'Local speed',
   question: 'Must a write cross the ocean before it is done?',
   text: 'Each region holds its own copies of every key, and each write is sent to all of them at once. You choose which to wait for. '
@@ -126,11 +127,13 @@ async function writeApart(run, nodes, { value, counter }) {
 /** @type {import('./parts.js').Step} */
 export const twoCities = {
   name: 'cities',
+  label: 'A cut',
   title: 'Two cities, one cut',
   question: 'What if a region is cut off?',
   text: 'The laboratory cuts the last region off. Clients there and in the first region write the same keys. '
     + 'A region holds every write that is older than its lag, so watch that grow. Then the cut ends.',
   action: 'Cut, write and heal',
+  needs: 'all nodes',
   open() {
     const seconds = select({ id: 'seconds' }, ['5', '40', '60'], '40');
     return {
@@ -144,7 +147,7 @@ export const twoCities = {
         const keys = { value: run.key(), counter: run.key('lab-counter') };
         const lags = new Lags(run, nodes[0], cutFor + 10000);
         await lags.sample(there.name);
-        await run.fault(`cut?from=${there.name}`);
+        const heal = await run.cut(`from=${there.name}`);
         run.say(`Writing in ${here.name} and in ${there.name}…`);
         const rows = await writeApart(run, nodes, keys);
         const written = lags.now();
@@ -154,7 +157,8 @@ export const twoCities = {
           await lags.sample(there.name);
           run.say(`${there.name} is cut off for another ${age(Math.max(cutFor - lags.now(), 0) / 1000)}…`, outcomes([]), lags.draw());
         } while (lags.now() < cutFor);
-        await run.fault('heal');
+        run.keepScene();
+        await heal();
         const healed = lags.now();
         // The lag proves that the region has the writes once it is shorter than their age.
         for (let asked = healed; 1000 * await lags.sample(there.name) >= asked - written; asked = lags.now()) {

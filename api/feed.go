@@ -1,0 +1,142 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/dunlindb/dunlin/api/web"
+	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/feed"
+	"github.com/dunlindb/dunlin/internal/watch"
+)
+
+var feedParams = []string{"cursor", "prefix", "limit", "values", "wait", "timeout"}
+
+// follower is a request for the changes of a bucket.
+type follower struct {
+	feed.Request
+	values bool
+	wait   time.Duration
+}
+
+func (a *api) followerOf(r *http.Request, q web.Query) (f follower, p *web.Problem) {
+	if f.Bucket, p = web.BucketOf(r); p != nil {
+		return f, p
+	}
+	if f.Cursor, f.Prefix = q.Value("cursor"), q.Value("prefix"); len(f.Prefix) > MaxKey {
+		return f, web.BadParameter("prefix", "prefix is longer than a key can be")
+	}
+	if f.Limit, p = q.Number("limit", defaultLimit, 1, MaxLimit); p != nil {
+		return f, p
+	}
+	if f.values, p = q.Boolean("values", true); p != nil {
+		return f, p
+	}
+	if f.wait, p = waitOf(q); p != nil {
+		return f, p
+	}
+	f.Timeout, p = q.Timeout(a.opt.DefaultTimeout)
+	return f, p
+}
+
+// changes answers with one page of a bucket's changes, or with a stream of pages.
+func (a *api) changes(w http.ResponseWriter, r *http.Request, q web.Query) *web.Problem {
+	f, p := a.followerOf(r, q)
+	if p != nil {
+		return p
+	}
+	rec := w.(*recorder)
+	if accepts(r, eventStream) {
+		return a.stream(rec, r, f)
+	}
+	page, err := a.firstPage(r, f)
+	if err == nil && f.wait > 0 && !page.News() {
+		a.leave(rec)
+		ctx, cancel := a.timeouts.Working(r.Context(), f.wait)
+		defer cancel()
+		began := time.Now()
+		f.Cursor = page.Cursor
+		page, err = a.deps.Feed.Wait(ctx, f.Request)
+		if rec.held = time.Since(began); errors.Is(ctx.Err(), context.Canceled) {
+			return a.plainFailure(context.Canceled)
+		}
+		defer a.takeAnswerTurn()()
+		if p := a.judge(r, access.Read, f.Bucket); p != nil {
+			return p
+		}
+	}
+	if err != nil {
+		return a.feedFailure(err)
+	}
+	return web.WriteJSON(w, http.StatusOK, a.changesJSON(page, f.values))
+}
+
+// firstPage makes a page during the request's turn.
+func (a *api) firstPage(r *http.Request, f follower) (feed.Page, error) {
+	ctx, cancel := a.timeouts.Working(r.Context(), f.Timeout)
+	defer cancel()
+	return a.deps.Feed.Page(ctx, f.Request)
+}
+
+func (a *api) feedFailure(err error) *web.Problem {
+	switch {
+	case errors.Is(err, feed.ErrCursor):
+		return web.BadParameter("cursor", err.Error())
+	case errors.Is(err, feed.ErrNoFeed):
+		return web.NewProblem(http.StatusConflict, "no-feed", err.Error()+`; give it a property such as {"changes":"48h"}`)
+	case errors.Is(err, feed.ErrStartOver):
+		return web.NewProblem(http.StatusGone, "start-over", err.Error())
+	case errors.Is(err, feed.ErrUnavailable):
+		return web.NewProblem(http.StatusServiceUnavailable, "quorum-unavailable", err.Error())
+	case errors.Is(err, feed.ErrNotReady):
+		return web.NewProblem(http.StatusServiceUnavailable, "not-ready", err.Error())
+	case errors.Is(err, watch.ErrFull):
+		return web.NewProblem(http.StatusServiceUnavailable, "overloaded", err.Error()+" at this node; try another node, or again later")
+	}
+	p := a.failure(err, false)
+	p.Parameter = "" // a follower does not choose its quorum
+	return p
+}
+
+// changesJSON is a page of changes.
+type changesJSON struct {
+	Changes  []eventJSON `json:"changes"`
+	Cursor   string      `json:"cursor"`
+	More     bool        `json:"more,omitempty"`
+	Complete bool        `json:"complete,omitempty"`
+	Missing  []string    `json:"missing,omitempty"`
+	Reset    bool        `json:"reset,omitempty"` // the stream has begun anew
+}
+
+// eventJSON is the state of a key.
+type eventJSON struct {
+	resultJSON
+	Deleted bool `json:"deleted,omitempty"`
+}
+
+func (a *api) changesJSON(page feed.Page, values bool) changesJSON {
+	doc := changesJSON{
+		Changes: make([]eventJSON, len(page.Events)), Cursor: page.Cursor, More: page.More, Complete: page.Complete, Missing: page.Missing,
+	}
+	for i, e := range page.Events {
+		j := &doc.Changes[i]
+		switch {
+		case e.Damage != nil:
+			j.Problem = a.feedFailure(e.Damage)
+			j.Problem.Retryable = false
+		case e.Found():
+			j.resultJSON = a.show(e.Result, nil).json()
+		default:
+			j.Deleted = true
+		}
+		if j.setKey(e.Key); !values {
+			j.Value, j.Encoding = nil, ""
+			for i := range j.Siblings {
+				j.Siblings[i].Value, j.Siblings[i].Encoding = nil, ""
+			}
+		}
+	}
+	return doc
+}

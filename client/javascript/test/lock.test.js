@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LockLost, Locked } from '../src/index.js';
+import { URLS, absent, answer, broken, found, pause, problem, silence, stored, strong, world } from './world.js';
+
+/** A client of one strong key. spoil gets each request and a function that runs it. */
+function locks(t, spoil = (_, run) => run()) {
+  const key = { value: undefined, version: 0 };
+  function run({ method, headers, body }) {
+    if (method === 'GET' && !key.value) return absent();
+    if (method === 'GET') return headers['If-None-Match'] ? answer(304) : found([key.value], strong(key.version));
+    const holds = headers['If-Match'] ? key.value && headers['If-Match'] === `"${key.version}"` : !key.value;
+    if (!holds) return problem(412, 'precondition', 'none', strong(key.version));
+    key.value = body;
+    return stored(strong(++key.version));
+  }
+  return { key, ...world(t, (r) => spoil(r, () => run(r)), { urls: [URLS[0]] }) };
+}
+
+const untilAborted = ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve));
+
+test('a lock renews itself, and is released when its work throws', async (t) => {
+  const w = locks(t);
+  await assert.rejects(w.run(w.bucket.withLock('k', async () => {
+    assert.equal((await w.bucket.holder('k')).name, 'ann');
+    await pause(35000);
+    throw new Error('the work has failed');
+  }, { holder: 'ann' })), /the work has failed/);
+  assert.deepEqual(w.requests.filter((r) => r.method === 'PUT').map((r) => r.at), [0, 10000, 20000, 30000]);
+  assert.deepEqual([w.key.value, w.timers.size], [undefined, 0]);
+});
+
+test('a holder that cannot renew knows it before the ttl ends', async (t) => {
+  const w = locks(t, (r, run) => (r.nth === 0 ? run() : silence()));
+  await assert.rejects(w.run(w.bucket.withLock('k', untilAborted)), LockLost);
+  assert.deepEqual([w.now(), w.timers.size], [27000, 0]);
+});
+
+test('a lock that another has taken is lost, and stays with the other', async (t) => {
+  for (const lasting of [untilAborted, () => {}]) {
+    await t.test(async (t) => {
+      const w = locks(t);
+      await assert.rejects(w.run(w.bucket.withLock('k', (lock) => {
+        Object.assign(w.key, { value: 'other', version: 9 });
+        return lasting(lock);
+      })), LockLost);
+      assert.equal(w.key.value, 'other');
+    });
+  }
+});
+
+test('a lock outlasts lost answers whose retries the node has forgotten', async (t) => {
+  const seen = new Set();
+  const w = locks(t, (r, run) => {
+    if (r.query.since) return problem(503, 'retry-forgotten');
+    const first = r.method !== 'GET' && !seen.has(r.method) && seen.add(r.method);
+    const response = run();
+    return first ? broken() : response;
+  });
+  assert.equal(await w.run(w.bucket.withLock('k', () => 'done')), 'done');
+  assert.equal(w.key.value, undefined);
+});
+
+test('a waiter gets the lock after its release, or Locked', async (t) => {
+  const w = locks(t);
+  w.key.value = 'bob ABCDEFGHIJKLMNOPQRSTUVWXYZ';
+  await assert.rejects(w.run(w.bucket.withLock('k', assert.fail, { wait: false })), /held by "bob"$/);
+  await assert.rejects(w.run(w.bucket.withLock('k', assert.fail, { timeoutMs: 2500 })), Locked);
+  setTimeout(() => (w.key.value = undefined), 5000);
+  assert.ok((await w.run(w.bucket.withLock('k', w.now))) >= 7500);
+});
+
+test('an abort while the lock is taken removes the key', async (t) => {
+  const w = locks(t, (r, run) => (r.nth === 0 ? run() && silence() : run()));
+  const abort = new AbortController();
+  setTimeout(() => abort.abort(), 100);
+  await assert.rejects(w.run(w.bucket.withLock('k', assert.fail, { signal: abort.signal })), { name: 'AbortError' });
+  assert.deepEqual([w.key.value, w.key.version, w.timers.size], [undefined, 2, 0]);
+});

@@ -1,0 +1,86 @@
+package bulk
+
+import (
+	"bytes"
+	"fmt"
+	"iter"
+	"strings"
+)
+
+// members yields the names and values of valid JSON, if it is an object.
+func members(valid []byte) iter.Seq2[string, []byte] {
+	return func(yield func(string, []byte) bool) {
+		if len(valid) == 0 || valid[0] != '{' {
+			return
+		}
+		name, named := "", false
+		for item := range items(valid) {
+			if named = !named; named {
+				text, _, _ := scalarText(item) // a name that is no text matches no field
+				name = string(text)
+			} else if !yield(name, item) {
+				return
+			}
+		}
+	}
+}
+
+// lookUp returns the field of an object that a path such as Item.id.S names, or nil. A name that has dots itself takes
+// precedence over a nested field.
+func lookUp(object []byte, path string) (found []byte) {
+	for name, value := range members(object) {
+		if name == path {
+			return value
+		}
+		if rest, within := strings.CutPrefix(path, name+"."); within && found == nil {
+			found = lookUp(value, rest)
+		}
+	}
+	return found
+}
+
+// findKey returns advice for a record that has its key one level further down, or "".
+func (s *source) findKey(record []byte) string {
+	for name, value := range members(record) {
+		if lookUp(value, s.KeyField) != nil {
+			return fmt.Sprintf("; give --key-field '%s.%s'", shorten(name), s.KeyField)
+		}
+		for first := range items(value) {
+			if value[0] == '[' && s.Records == "" && lookUp(first, s.KeyField) != nil {
+				return fmt.Sprintf("; if the list %q holds the records, give --records '%[1]s'", shorten(name))
+			}
+			break
+		}
+	}
+	return ""
+}
+
+// checkKey refuses a key that another store has wrapped in an object with its type, such as {"$oid":"5f1d"} or {"S":"a"}.
+// Of other objects and lists, it leaves a note.
+func (s *source) checkKey(key []byte) error {
+	if len(key) == 0 || key[0] != '{' && key[0] != '[' {
+		return nil
+	}
+	inner, count := "", 0
+	for name := range members(key) {
+		inner, count = name, count+1
+	}
+	if count == 1 {
+		return fmt.Errorf("field %q holds an object, not a key; give --key-field '%[1]s.%s'", s.KeyField, shorten(inner))
+	}
+	s.note("key", "the keys are JSON text, such as %s; a dot in --key-field names a field within a field", shorten(key))
+	return nil
+}
+
+// hasField reports whether JSON text may have the field that path names.
+func hasField(text []byte, path string) bool {
+	for {
+		if bytes.Contains(text, appendString(nil, []byte(path))) {
+			return true
+		}
+		var nested bool
+		if _, path, nested = strings.Cut(path, "."); !nested {
+			return false
+		}
+	}
+}

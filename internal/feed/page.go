@@ -1,0 +1,221 @@
+package feed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/replica"
+)
+
+// readers is how many keys of a page are read at once.
+const readers = 16
+
+// pager makes one page.
+type pager struct {
+	*Service
+	*view
+	Request
+	watch  bool    // the scans leave watches
+	cursor *cursor // moves on to the page's end
+	page   Page
+}
+
+// Page returns the next page without waiting for a change. ctx should end after the request's Timeout. If it ends after some keys were
+// read, these are the page.
+func (s *Service) Page(ctx context.Context, req Request) (Page, error) {
+	return s.next(ctx, req, false)
+}
+
+func (s *Service) next(ctx context.Context, req Request, watch bool) (_ Page, err error) {
+	r := &pager{Service: s, Request: req, watch: watch}
+	if err := r.open(); err != nil {
+		return Page{}, err
+	}
+	r.page.prompt = r.cursor == nil || r.cursor.stage != following
+	if r.cursor == nil {
+		err = r.begin(ctx)
+	}
+	switch {
+	case err != nil || req.Cursor == Now:
+	case r.cursor.stage == listing:
+		err = r.list(ctx)
+	default:
+		err = r.follow(ctx)
+	}
+	if err != nil {
+		return Page{}, err
+	}
+	r.cursor.properties = max(r.cursor.properties, r.target.Props.Version.Stamp)
+	r.page.Cursor, r.page.More = r.cursor.String(), r.cursor.stage != following
+	return r.page, nil
+}
+
+// open takes the view, and checks the request against it. It leaves the cursor nil if the request has none.
+func (r *pager) open() (err error) {
+	if r.Cursor != "" && r.Cursor != Now {
+		if r.cursor, err = parseCursor(r.Cursor); err != nil {
+			return err
+		}
+		if r.cursor.scope != tagOf(r.Bucket, r.Prefix) {
+			return fmt.Errorf("%w: it belongs to another bucket or prefix; repeat those of the first request", ErrCursor)
+		}
+	}
+	if r.view, err = r.viewOf(r.Bucket); err != nil {
+		return err
+	}
+	if r.cursor != nil {
+		if err := r.checkCursor(r.cursor, r.deps.Now()); err != nil {
+			return err
+		}
+	}
+	if r.target.Props.Changes == 0 {
+		return ErrNoFeed
+	}
+	return r.checkRegion()
+}
+
+// begin makes a cursor at the ends of the logs (rule 6).
+func (r *pager) begin(ctx context.Context) error {
+	r.cursor = &cursor{
+		scope: tagOf(r.Bucket, r.Prefix), origin: r.origin(r.kind()), kind: r.kind(),
+		epoch: r.epochs.Base().Epoch(), born: r.deps.Now().Unix(), positions: map[tag]replica.LogPosition{},
+	}
+	if r.Cursor == Now {
+		r.cursor.stage = following
+	}
+	scans, err := r.scanAll(ctx, true)
+	for _, sc := range scans {
+		if sc.err == nil {
+			r.cursor.positions[memberTag(sc.member.ID)] = sc.Next
+		}
+	}
+	r.page.Missing = missing(scans)
+	return err
+}
+
+// list adds the next keys of the first listing.
+func (r *pager) list(ctx context.Context) error {
+	brief, cancel := context.WithTimeout(ctx, r.Timeout/2) // the other half is for the values
+	defer cancel()
+	found, err := r.deps.Keys.List(brief, kv.Listing{
+		Target: r.target, ReadOptions: r.read, Prefix: r.Prefix, After: r.cursor.after, Limit: r.Limit, Timeout: r.Timeout / 2,
+	})
+	if err != nil {
+		return err
+	}
+	events, err := r.readKeys(ctx, found.Keys)
+	switch {
+	case err != nil:
+		return err
+	case len(events) < len(found.Keys):
+		r.cursor.after = events[len(events)-1].Key
+	case found.Next != "":
+		r.cursor.after = found.Next
+	default:
+		r.cursor.after, r.cursor.stage = "", catchingUp
+	}
+	r.page.Events = slices.DeleteFunc(events, func(e Event) bool { return !e.Found() && e.Damage == nil })
+	return nil
+}
+
+// follow scans the logs, reads the keys that they name, and moves the positions past these keys (rules 4, 5 and 13).
+func (r *pager) follow(ctx context.Context) error {
+	scans, err := r.scanAll(ctx, false)
+	if err != nil {
+		return err
+	}
+	if r.page.Events, err = r.readKeys(ctx, chooseKeys(scans, r.Limit)); err != nil {
+		return err
+	}
+	read := make(map[string]bool, len(r.page.Events))
+	for _, e := range r.page.Events {
+		read[e.Key] = true
+	}
+	oldest, newest := r.epochs.Base().Epoch(), r.epochs.Newest().Epoch()
+	r.cursor.stage, r.page.Missing = following, missing(scans)
+	whole, moved := len(r.page.Missing) == 0, make(map[tag]replica.LogPosition, len(scans))
+	for _, sc := range scans {
+		if sc.err != nil {
+			continue
+		}
+		next, more := sc.Next, sc.More
+		if i := slices.IndexFunc(sc.Entries, func(e replica.LogEntry) bool { return !read[e.Key] }); i >= 0 {
+			next, more = sc.Before(i), true
+		}
+		if more {
+			r.cursor.stage = catchingUp
+		}
+		member := memberTag(sc.member.ID)
+		r.cursor.positions[member], moved[member] = next, next
+		whole = whole && !more && !sc.Owes && sc.Oldest == oldest && sc.Newest == newest
+	}
+	if whole { // only now is it certain that a member which this node does not know has gone, and is not new
+		r.cursor.epoch, r.cursor.born, r.cursor.positions = oldest, 0, moved
+	}
+	r.page.Complete = whole && oldest == newest
+	return nil
+}
+
+// chooseKeys returns up to limit different keys. The logs take turns, so that the entries of one write tend to share a page. The first
+// turn changes from page to page, or a busy log would keep a small limit to itself.
+func chooseKeys(scans []scan, limit int) (keys []string) {
+	var first uint64
+	longest := 0
+	for _, sc := range scans {
+		if longest = max(longest, len(sc.Entries)); len(sc.Entries) > 0 {
+			first += sc.Entries[0].Number
+		}
+	}
+	chosen := map[string]bool{}
+	for depth := range longest {
+		for turn := range scans {
+			sc := &scans[(first+uint64(turn))%uint64(len(scans))]
+			if depth >= len(sc.Entries) || chosen[sc.Entries[depth].Key] {
+				continue
+			}
+			key := sc.Entries[depth].Key
+			if chosen[key], keys = true, append(keys, key); len(keys) == limit {
+				return keys
+			}
+		}
+	}
+	return keys
+}
+
+// readKeys returns the events of the first keys, until a read fails or the values fill a page. It fails only if the first read does.
+func (r *pager) readKeys(ctx context.Context, keys []string) (events []Event, err error) {
+	room := kv.MaxPageValues
+	for chunk := range slices.Chunk(keys, readers) {
+		got, errs := make([]Event, len(chunk)), make([]error, len(chunk))
+		kv.ForEachKey(chunk, func(i int, key string) { got[i], errs[i] = r.readKey(ctx, key) })
+		for i, e := range got {
+			if errs[i] != nil && len(events) == 0 {
+				return nil, errs[i]
+			}
+			if errs[i] != nil {
+				return events, nil
+			}
+			for _, s := range e.Live {
+				room -= len(s.Value)
+			}
+			if events = append(events, e); room <= 0 {
+				return events, nil
+			}
+		}
+	}
+	return events, nil
+}
+
+func (r *pager) readKey(ctx context.Context, key string) (Event, error) {
+	read := kv.Read{Target: r.target, ReadOptions: r.read}
+	read.Key = key
+	res, err := r.deps.Keys.Read(ctx, read)
+	if q, ok := errors.AsType[*peer.QuorumError](err); ok && q.Damaged { // rule 17
+		return Event{Key: key, Damage: err}, nil
+	}
+	return Event{Key: key, Result: res}, err
+}

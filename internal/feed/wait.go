@@ -1,0 +1,52 @@
+package feed
+
+import (
+	"context"
+
+	"github.com/dunlindb/dunlin/internal/watch"
+)
+
+// outcome is the result of one attempt at a page, for all followers that share it.
+type outcome struct {
+	page Page
+	err  error
+}
+
+// Expiry returns 0, because the logs report expiries.
+func (*outcome) Expiry() int64 { return 0 }
+
+// Wait returns the first page that is News. If ctx ends or the node stops before, it returns a page without events. The request must have
+// the cursor of a page. Followers with equal requests share their scans and reads. Errors are those of Page, and watch.ErrFull.
+func (s *Service) Wait(ctx context.Context, req Request) (Page, error) {
+	shared := req
+	state, err := s.deps.Watch.Wait(ctx, watch.Request{
+		Key: watch.Key{Bucket: req.Bucket}, Variant: req,
+		Read: func(ctx context.Context) watch.State {
+			ctx, cancel := context.WithTimeout(ctx, req.Timeout)
+			defer cancel()
+			page, err := s.next(ctx, shared, true)
+			if err == nil && !page.News() { // a follower that has come during this attempt does not get its page
+				shared.Cursor = page.Cursor
+			}
+			return &outcome{page, err}
+		},
+		News: func(state watch.State) bool {
+			o := state.(*outcome)
+			return o.err != nil || o.page.News()
+		},
+	})
+	if o, ok := state.(*outcome); ok {
+		return o.page, o.err
+	}
+	if err != nil {
+		return Page{}, err
+	}
+	c, err := parseCursor(req.Cursor)
+	if err != nil {
+		return Page{}, err
+	}
+	return Page{Cursor: req.Cursor, More: c.stage != following}, nil
+}
+
+// Stopping reports whether the node stops. Wait then returns at once.
+func (s *Service) Stopping() bool { return s.deps.Watch.Closed() }

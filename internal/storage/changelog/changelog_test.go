@@ -1,0 +1,100 @@
+package changelog
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/vclock"
+)
+
+// The tests of the rules need a store, and are in package storage.
+
+const goldenEntry = "6500000000000000010000000000000002 000000000000000300046b6579dca67a78"
+
+func TestEntryKeepsItsFormat(t *testing.T) {
+	k, v := encodeEntry(1, 2, 3, 4, "key")
+	if got := fmt.Sprintf("%x %x", k, v); got != goldenEntry || len(k)+len(v) != EntrySize(3) {
+		t.Errorf("%s", got)
+	}
+	for i := range 8 * (len(k) + len(v)) {
+		b := slices.Concat(k, v)
+		b[i/8] ^= 1 << (i % 8)
+		if e, err := decodeEntry(b[:len(k)], b[len(k):]); err == nil {
+			t.Errorf("with bit %d changed: %+v", i, e)
+		}
+	}
+}
+
+func FuzzEntry(f *testing.F) {
+	k, v := encodeEntry(1, 2, 3, 4, "key")
+	f.Add(k, v)
+	f.Fuzz(func(t *testing.T, k, v []byte) {
+		if e, err := decodeEntry(k, v); err == nil && !bytes.Contains(v, e.key) {
+			t.Errorf("%+v", e)
+		}
+		_, _ = decodeHead(k, v)
+	})
+}
+
+func TestHeadIsStoredWhole(t *testing.T) {
+	want := head{1, 2, 3, 4, 5, 6, 7, []run{{1 << 63, 9}}, membership{
+		10, 11, []Member{{[16]byte{1}, true, true}}, scope{[2]uint64{12, 13}, 14}, scope{[2]uint64{15, 16}, 17},
+		newDuty(18, []int{0, 65535}), duty{19, 20, []byte{1}}, true,
+	}}
+	k, v, err := encodeHead("b", want)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := decodeHead(k, v); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v, %v", got, err)
+	}
+	if _, err := decodeHead(headKey("other"), v); err == nil {
+		t.Error("the head is read under another bucket")
+	}
+}
+
+func TestRunsAreBounded(t *testing.T) {
+	var h head
+	for id := range uint64(maxRuns + 1) {
+		h.beginRun(id + 1)
+	}
+	if len(h.Runs) != maxRuns || h.knows(replica.LogPosition{Run: 1}) || !h.knows(replica.LogPosition{Run: 2}) {
+		t.Errorf("%d runs, from %+v", len(h.Runs), h.Runs[0])
+	}
+}
+
+func TestRecentIsBounded(t *testing.T) {
+	var r recent
+	key := func(i int) name { return name{key: fmt.Sprintf("%04000d", i)} }
+	const keys = 3 * generationBytes / 4000
+	for i := range keys {
+		r.put(key(i), uint64(i+1))
+	}
+	if r.get(key(0)) != 0 || r.get(key(keys*2/3)) != keys*2/3+1 || r.get(key(keys-1)) != keys {
+		t.Errorf("%d and %d keys", len(r.young), len(r.old))
+	}
+}
+
+func TestTheSoonestExpiriesStay(t *testing.T) {
+	var x expiries
+	const size = 4096
+	const room = maxExpiryBytes / size
+	for _, i := range rand.New(rand.NewPCG(1, 1)).Perm(room + 500) {
+		siblings := []vclock.Sibling{{Expiry: int64(i + 1)}, {}, {Deleted: true, Expiry: 1}}
+		x.set(&change{name: name{key: fmt.Sprintf("%0*d", size, i)}, Change: Change{Siblings: siblings}}, 0)
+	}
+	x.putBack(x.take(1 << 40))
+	for i := range int64(room) {
+		if e := x.take(1 << 40); e == nil || !slices.Equal(e.due, []int64{i + 1 + expiryMargin}) {
+			t.Fatalf("expiry %d is missing", i)
+		}
+	}
+	if x.take(1<<40) != nil || x.bytes != 0 || x.latest.Len() != 0 {
+		t.Errorf("%d keys and %d bytes are left", len(x.of), x.bytes)
+	}
+}
