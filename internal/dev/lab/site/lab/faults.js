@@ -12,7 +12,7 @@ const KINDS = [
   { kind: 'siblings', bucket: 'lab', sent: ['tea', 'coffee'], lesson: 'Both values stay. The application chooses.' },
   { kind: 'lww', bucket: 'lab-lww', properties: { conflict: 'lww' }, sent: ['tea', 'coffee'], lesson: 'The later write wins. The other one is lost.' },
   { kind: 'counter', bucket: 'lab-counter', properties: { type: 'counter' }, sent: ['+5', '+3'], lesson: 'The nodes add both changes up.' },
-  { kind: 'strong', bucket: 'lab-strong', properties: { consistency: 'strong' }, sent: ['tea', 'coffee'], lesson: 'Only the majority may write. Nothing conflicts.' },
+  { kind: 'strong', bucket: 'lab-strong', properties: { consistency: 'strong' }, sent: ['tea', 'coffee'], lesson: 'Only the majority may write. With If-None-Match, a failed write cannot win later.' },
 ];
 
 /**
@@ -25,8 +25,9 @@ async function writeApart(run, { node, kind, key, text }) {
   if (kind === 'counter') answer = await run.send(node, `${key}?add=${Number(text)}&w=1&r=1`, { method: 'POST', show: true });
   else if (kind !== 'strong') answer = await run.send(node, `${key}?w=1`, put);
   else {
+    // n3 may forward its write into the cut link, which delivers it after the split. The condition keeps it from taking effect then.
+    const options = { ...put, headers: { 'Idempotency-Key': `${key}-${node}`, 'If-None-Match': '*' } };
     // If n3 conducts this key's writes, a first attempt of the majority gets no answer from it.
-    const options = { ...put, headers: { 'Idempotency-Key': `${key}-${node}` } };
     answer = await run.send(node, key, options);
     if (!answer.ok && node !== 'n3') answer = await run.insist(node, `${key}?since=0`, options);
   }
