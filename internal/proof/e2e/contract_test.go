@@ -188,7 +188,8 @@ func siblingsEverywhere(t *testing.T, f *flock) {
 		path := fmt.Sprintf("/kv/sib/%d", i)
 		base := want(t, 204, "PUT", a.url(path), "base").context()
 		want(t, 204, "DELETE", b.url(path), "", "Dunlin-Context", base)
-		want(t, 204, "PUT", a.url(path), "--x\r\n\r\n", "Dunlin-Context", base)
+		// With w=3, because the answer to the next write counts the siblings in its coordinator's copy.
+		want(t, 204, "PUT", a.url(path)+"?w=3", "--x\r\n\r\n", "Dunlin-Context", base)
 		if put := want(t, 204, "PUT", b.url(path), "\xff", "Content-Type", "image/x", "Dunlin-Context", base); put.header.Get("Dunlin-Siblings") != "2" {
 			t.Errorf("a write beside another: %v", put.header)
 		}
