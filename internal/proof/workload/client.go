@@ -68,6 +68,8 @@ type late struct {
 	keyed int    // the key's writes with an Idempotency-Key, when this one began
 	at    time.Duration
 	of    *checker.Operation // that it was
+
+	mayMiss bool // the write was sloppy, so a strict read may reach only replicas that lack its note
 }
 
 const (
@@ -167,6 +169,7 @@ func (c *client) step() {
 			// if R replicas answer, so the retry is strict. A context names four; one may have begun before this request.
 			if c.keyedWrites(l.key)-l.keyed >= 3 && !strings.Contains(l.path, "sloppy=false") {
 				l.path += "&sloppy=false"
+				l.mayMiss = !l.of.Strict
 			}
 			c.again(l)
 		}
@@ -350,13 +353,13 @@ func (c *client) write(p place, o *checker.Operation, q request) string {
 	return o.Answer
 }
 
-// again repeats a write that was acknowledged earlier. Whatever happened to the key since, it must do nothing. Only where the last writer
-// wins, it may miss a first attempt that is in a hint, and then it wins. So it is recorded there.
+// again repeats a write that was acknowledged earlier. Whatever happened to the key since, it must do nothing. It may miss a first attempt
+// that is in a hint. That has an effect where the last writer wins, and after short contexts. So it is recorded in these cases.
 func (c *client) again(l late) {
 	q, o := l.request, *l.of
 	o.Again, o.Start, o.Answer, o.Primaries = true, c.Since(), "", 0
 	a, err := c.send(q, &o)
-	if c.opt.LWW != "" && o.Bucket == c.opt.LWW {
+	if l.mayMiss || c.opt.LWW != "" && o.Bucket == c.opt.LWW {
 		o.Outcome, o.End = a.outcome(err), c.Since()
 		c.history.Record(&o)
 	}
