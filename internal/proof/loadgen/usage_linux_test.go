@@ -15,7 +15,11 @@ func TestUsageOfAProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for u := before; u.cpu[0] < before.cpu[0]+3*tick; { // work until it shows
+	// Work until both counters show it. The kernel samples the machine's time, so that counter may lag behind the process's.
+	for u := before; u.cpu[0] < before.cpu[0]+3*tick || u.busy == before.busy; {
+		if u.cpu[0] > before.cpu[0]+1000*tick {
+			t.Fatal("the machine's counter does not show this process's work")
+		}
 		if u, err = sample([]int{os.Getpid()}); err != nil {
 			t.Fatal(err)
 		}
