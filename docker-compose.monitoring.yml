@@ -8,14 +8,10 @@ x-locked: &locked
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
 
-# Prometheus calls the nodes by their names.
-x-scraped: &scraped
-  DUNLIN_LOOPBACK_HOSTS: "off"
-
 services:
-  n1: {extends: {file: docker-compose.yml, service: n1}, environment: *scraped}
-  n2: {extends: {file: docker-compose.yml, service: n2}, environment: *scraped}
-  n3: {extends: {file: docker-compose.yml, service: n3}, environment: *scraped}
+  n1: {extends: {file: docker-compose.yml, service: n1}}
+  n2: {extends: {file: docker-compose.yml, service: n2}}
+  n3: {extends: {file: docker-compose.yml, service: n3}}
   # Writes the files for Prometheus and Grafana, and ends.
   files:
     <<: *locked

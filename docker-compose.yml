@@ -20,8 +20,9 @@ x-settings: &settings
   DUNLIN_CLUSTER: ${DUNLIN_CLUSTER:-dunlin}
   DUNLIN_SECRET: ${DUNLIN_SECRET:-}
   DUNLIN_DURABILITY: ${DUNLIN_DURABILITY:-fsync}
-  # Set it to on against DNS rebinding, unless other containers call the nodes by name.
-  DUNLIN_LOOPBACK_HOSTS: ${DUNLIN_LOOPBACK_HOSTS:-off}
+  # Against DNS rebinding. Containers may call n1:8000; if a proxy passes on a public name, put that in DUNLIN_TRUSTED_HOSTS.
+  DUNLIN_LOOPBACK_HOSTS: ${DUNLIN_LOOPBACK_HOSTS:-on}
+  DUNLIN_TRUSTED_HOSTS: private,${DUNLIN_TRUSTED_HOSTS:-}
 
 services:
   n1:

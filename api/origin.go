@@ -3,17 +3,19 @@ package api
 import (
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/dunlindb/dunlin/api/web"
 )
 
 // checkOrigin refuses what a page of another site asks for through its visitor's browser: changes, and, where
-// Options.LoopbackHosts is set, everything that is sent to another name than this machine's own. Such a name belongs to the
-// page, whose owner can let it point here (DNS rebinding). Requests of other programs than browsers pass.
+// Options.LoopbackHosts is set, everything that is sent to a name that the node does not trust. Such a name may belong to the
+// page, whose owner can let it point here (DNS rebinding).
 func (a *api) checkOrigin(r *http.Request) *web.Problem {
-	if a.opt.LoopbackHosts && !web.IsLoopback(r.Host) {
-		return web.NewProblem(http.StatusForbidden, "host", fmt.Sprintf("this node answers only requests to this machine's own names, not to %q; "+
-			"use localhost or 127.0.0.1, or turn off the node's setting --loopback-hosts (DUNLIN_LOOPBACK_HOSTS)", web.Shorten(r.Host)))
+	if a.opt.LoopbackHosts && !a.trustsHost(r) {
+		return web.NewProblem(http.StatusForbidden, "host", fmt.Sprintf("this node does not answer requests to the name %q; "+
+			"use localhost or 127.0.0.1, add the name to the node's setting --trusted-hosts (DUNLIN_TRUSTED_HOSTS), "+
+			"or turn off --loopback-hosts (DUNLIN_LOOPBACK_HOSTS)", web.Shorten(r.Host)))
 	}
 	if a.origins.Check(r) == nil {
 		return nil
@@ -23,4 +25,16 @@ func (a *api) checkOrigin(r *http.Request) *web.Problem {
 		p.Detail = fmt.Sprintf("a page of %s may change nothing here; to allow it, start the nodes with --trusted-origins %[1]s", web.Shorten(origin))
 	}
 	return p
+}
+
+// privateHosts is the word in Options.TrustedHosts for all hosts that a public site cannot rebind.
+const privateHosts = "private"
+
+// trustsHost reports whether the request names this machine, or one of Options.TrustedHosts.
+func (a *api) trustsHost(r *http.Request) bool {
+	if web.IsLoopback(r.Host) || slices.Contains(a.opt.TrustedHosts, web.Hostname(r.Host)) {
+		return true
+	}
+	// Under TLS, the browser has checked the name against the node's certificate.
+	return slices.Contains(a.opt.TrustedHosts, privateHosts) && (r.TLS != nil || web.IsPrivate(r.Host))
 }

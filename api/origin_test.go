@@ -60,3 +60,32 @@ func TestOnlyLoopbackHosts(t *testing.T) {
 		}
 	}
 }
+
+func TestTrustedHosts(t *testing.T) {
+	listed := newWorld(t, Options{LoopbackHosts: true, TrustedHosts: []string{"db.example.com"}})
+	private := newWorld(t, Options{LoopbackHosts: true, TrustedHosts: []string{"private"}})
+	for _, c := range []struct {
+		urls            string
+		listed, private int
+	}{
+		{"http://localhost:8001 http://127.0.0.1", 200, 200},
+		{"http://db.example.com http://DB.example.com.:8000", 200, 403},
+		{"http://n1:8000 http://dunlin-n1-1 http://n1.dunlin_default:8000 http://host.docker.internal:8001 http://mac.local.", 403, 200},
+		{"http://192.0.2.1:8000 http://[fd00::1]:8000 https://other.example.com", 403, 200},
+		{"http://evil.test http://evil.test.:8001 http://x.db.example.com http://db.example.com.evil.test http://192.0.2.1.evil.test", 403, 403},
+		{"http://a_b.evil.test http://n1.internal.evil.test http://evil.xlocal http://evil.test..", 403, 403},
+	} {
+		for url := range strings.FieldsSeq(c.urls) {
+			for w, want := range map[*world]int{listed: c.listed, private: c.private} {
+				r := httptest.NewRequest("GET", url+"/livez", nil)
+				r.Header.Set("X-Forwarded-Host", "localhost") // a page can send these, too
+				r.Header.Set("X-Forwarded-Proto", "https")
+				res := httptest.NewRecorder()
+				w.handler.ServeHTTP(res, r)
+				if res.Code != want || want == 403 && !strings.Contains(res.Body.String(), "--trusted-hosts") {
+					t.Errorf("%s, with private %v: got %d %s, want %d", url, w == private, res.Code, res.Body, want)
+				}
+			}
+		}
+	}
+}

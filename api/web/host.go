@@ -2,15 +2,33 @@ package web
 
 import (
 	"net"
+	"net/netip"
 	"strings"
 )
 
-// IsLoopback reports whether a Host header names this machine. Browsers always send the header, so an empty one passes.
-func IsLoopback(host string) bool {
+// Hostname returns the name or address in a Host header, in lower case, and without port, brackets and final dot.
+func Hostname(host string) string {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
-	host = strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
+	return strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
+}
+
+// IsLoopback reports whether a Host header names this machine. Browsers always send the header, so an empty one passes.
+func IsLoopback(host string) bool {
+	host = Hostname(host)
 	ip := net.ParseIP(host)
 	return host == "" || host == "localhost" || strings.HasSuffix(host, ".localhost") || ip != nil && ip.IsLoopback()
+}
+
+// IsPrivate reports whether a Host header has an IP address, or a name that nobody can register in the public DNS.
+func IsPrivate(host string) bool {
+	host = Hostname(host)
+	dot := strings.LastIndexByte(host, '.')
+	if _, err := netip.ParseAddr(host); err == nil || dot < 0 {
+		return true
+	}
+	// Compose also names a container after its network, as in n1.dunlin_default. No top-level domain has an underscore.
+	top := host[dot+1:]
+	return top == "internal" || top == "local" || strings.Contains(top, "_")
 }

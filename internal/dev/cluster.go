@@ -35,6 +35,7 @@ type Options struct {
 	MaxValue       config.Size     // of the nodes; 0: their default
 	Secret         string          // of the nodes; empty: none
 	TrustedOrigins []config.Origin // of the nodes
+	TrustedHosts   []config.Host   // of the nodes
 
 	Commands io.Reader          // each line names a node to start again
 	Event    func(text string)  // receives a sentence about each event

@@ -75,6 +75,9 @@ func (n *node) start(f *flock) error {
 	if wiped {
 		n.Args = append(n.Args, "--replace") // a node that is a member already ignores it
 	}
+	for _, host := range f.opt.TrustedHosts {
+		n.Args = append(n.Args, "--trusted-hosts", string(host))
+	}
 	for _, origin := range f.opt.TrustedOrigins {
 		n.Args = append(n.Args, "--trusted-origins", string(origin))
 	}

@@ -47,6 +47,12 @@ func (n *Node) clientOptions() api.Options {
 	for _, origin := range n.cfg.TrustedOrigins {
 		opt.TrustedOrigins = append(opt.TrustedOrigins, string(origin))
 	}
+	for _, host := range n.cfg.TrustedHosts {
+		opt.TrustedHosts = append(opt.TrustedHosts, string(host))
+	}
+	if len(opt.TrustedHosts) > 0 && !opt.LoopbackHosts {
+		n.log.Warn("--trusted-hosts has no effect, so this node answers requests to any name; turn on --loopback-hosts to refuse other names")
+	}
 	return opt
 }
 

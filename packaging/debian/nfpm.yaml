@@ -16,7 +16,8 @@ recommends: [ca-certificates]
 contents:
   - {src: dunlin, dst: /usr/bin/dunlin}
   - {src: systemd/dunlin.service, dst: /usr/lib/systemd/system/dunlin.service}
-  - {src: systemd/dunlin.yaml, dst: /etc/dunlin/dunlin.yaml, type: config}
+  - {src: systemd/dunlin.yaml, dst: /usr/share/dunlin/dunlin.yaml} # postinst copies it
+  - {dst: /etc/dunlin, type: dir}
   - {src: completion/dunlin.bash, dst: /usr/share/bash-completion/completions/dunlin}
   - {src: completion/dunlin.zsh, dst: /usr/share/zsh/vendor-completions/_dunlin}
   - {src: completion/dunlin.fish, dst: /usr/share/fish/vendor_completions.d/dunlin.fish}

@@ -8,6 +8,11 @@ http: 127.0.0.1:8000
 rpc: 127.0.0.1:8100
 gossip: 127.0.0.1:8200
 
+# These keep web pages from reaching the node by DNS rebinding. If clients or a proxy use a public name over plain HTTP,
+# add it: private,db.example.com
+loopback-hosts: on
+trusted-hosts: private
+
 # For a cluster of several machines, delete rpc and gossip above, and set the following BEFORE the first start.
 # A node that has started alone stays a cluster of its own until you empty its data directory.
 # "dunlin cert" makes the files. The user dunlin must be able to read them.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -183,6 +184,8 @@ func composeStory(t *testing.T, composer []string) {
 		}
 	}
 	check()
+	expectForHost(t, 403, url(0, "/kv/b/k0"), "db.example.com")
+	do(time.Minute, "exec", "-T", "n1", "/dunlin", "kv", "get", "b", "k0", "--url", "http://n2:8000")
 	// The nodes know each other by names that mean nothing here.
 	if code, out, errs := run(t, nil, "repair", "--url", url(0, "")); code != 0 || !strings.Contains(out, "n3: 1024 of 1024 partitions") {
 		t.Errorf("repair from outside: exit code %d: %s%s", code, out, errs)
@@ -204,9 +207,33 @@ func composeStory(t *testing.T, composer []string) {
 	do(2*time.Minute, "down")
 	first = 18001
 	t.Setenv("DUNLIN_PORT_PREFIX", "1800")
+	t.Setenv("DUNLIN_TRUSTED_HOSTS", "db.example.com")
 	do(2*time.Minute, "up", "-d")
 	c.healthy(nodes...)
 	check()
+	for host, status := range map[string]int{"db.example.com": 200, "n1:8000": 200, "other.example.com": 403} {
+		expectForHost(t, status, url(0, "/kv/b/k0"), host)
+	}
+}
+
+// expectForHost checks the status of a GET whose Host header differs from its URL.
+func expectForHost(t *testing.T, status int, url, host string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Host = host
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != status {
+		t.Errorf("GET %s with Host %s: %s, want %d", url, host, resp.Status, status)
+	}
 }
 
 func imageIsSmall(t *testing.T) {

@@ -12,11 +12,28 @@ ready() {
   return 1
 }
 get() { busybox wget -qO- "http://127.0.0.1:8000$1"; }
+answers() { busybox wget -qO- --header "Host: $1" http://127.0.0.1:8000/livez 2>&1; }
 unit() { systemctl show --value -p "$1" dunlin; }
 holds() { [ "$(dunlin kv get demo greeting "$@")" = hello ]; }
 
 sha256sum --check SHA256SUMS
 [ "$(grep -cE ' dunlindb-.*\.(whl|tgz)$' SHA256SUMS)" = 2 ]
+
+: the settings of release 0.3 were a conffile, which an upgrade keeps without a question
+mkdir -p /tmp/old/{DEBIAN,etc/dunlin}
+printf 'Package: dunlin\nVersion: 0.3.0\nArchitecture: all\nMaintainer: none\nDescription: old settings\n' >/tmp/old/DEBIAN/control
+echo /etc/dunlin/dunlin.yaml >/tmp/old/DEBIAN/conffiles
+echo 'name: packaged' >/tmp/old/etc/dunlin/dunlin.yaml
+dpkg-deb --build /tmp/old /tmp/old.deb
+for settings in 'name: packaged' 'name: edited'; do
+  dpkg -i /tmp/old.deb
+  echo "$settings" >/etc/dunlin/dunlin.yaml
+  dpkg -i dunlin_*.deb
+  [ "$(cat /etc/dunlin/dunlin.yaml)" = "$settings" ]
+  dpkg --purge dunlin
+  [ ! -e /etc/dunlin ]
+done
+userdel dunlin
 
 : the first installation starts nothing
 dpkg -i dunlin_*.deb
@@ -42,6 +59,10 @@ grep -E '^\S+ \S+ \S+ \S+ / ro,' "/proc/$pid/mountinfo"
 get /metrics >/tmp/metrics
 grep "^dunlin_build_info{commit=\"$commit\"" /tmp/metrics
 grep ^process_start_time_seconds /tmp/metrics
+
+: it refuses public names
+answers db1:8000
+[[ $(answers db.example.com) == *403* ]]
 
 : systemd restarts it after a crash
 kill -KILL "$pid"
