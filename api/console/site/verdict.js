@@ -73,7 +73,7 @@ function memberHelp(down) {
     return { advice: `${cluster.node} itself may be cut off. Check the links and the nodes:`, command: dunlin('status') };
   }
   return {
-    advice: `Check that ${down.length > 1 ? 'they run' : 'it runs'} and can be reached. If ${down[0].name} is lost for good, plan its removal:`,
+    advice: `Check that ${down.length > 1 ? 'they run' : 'it runs'} and can be reached. If ${down[0].name} is lost for good, replace it or plan its removal:`,
     command: dunlin(`plan remove ${quote(down[0].name)}`),
   };
 }

@@ -130,5 +130,6 @@ export async function folderCards(place, hasFeed, signal) {
   sleep(PAUSE, signal).then(() => every(PAUSE, look, signal));
   return h('div', { class: hasFeed ? 'folders with-feed' : 'folders' },
     card('Keys', '', trail(place.bucket, place.prefix), search(place), keys, command(curl(listingPath(place, { after: page.after, values: 'true' })))),
-    hasFeed && card('Feed', 'The latest changes under this prefix.', changes, command(curl(feedPath(place.bucket, place.prefix, 'now')))));
+    hasFeed && card('Feed', 'The latest changes under this prefix, and when this page received them. A change may come twice.',
+      changes, command(curl(feedPath(place.bucket, place.prefix, 'now')))));
 }
