@@ -60,6 +60,9 @@ func (a *api) audit(rt *route, c sender, r *http.Request, status int) {
 	if badBucket == nil && !strings.Contains(bucket, access.Prefix) {
 		what = append(what, slog.String("bucket", bucket))
 	}
+	if !a.answersHost(r) {
+		what = append(what, slog.String("untrusted_host", web.Shorten(r.Host)))
+	}
 	a.record(c, r, status, what...)
 }
 

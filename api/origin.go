@@ -12,10 +12,10 @@ import (
 // Options.LoopbackHosts is set, everything that is sent to a name that the node does not trust. Such a name may belong to the
 // page, whose owner can let it point here (DNS rebinding).
 func (a *api) checkOrigin(r *http.Request) *web.Problem {
-	if a.opt.LoopbackHosts && !a.trustsHost(r) {
+	if !a.answersHost(r) {
 		return web.NewProblem(http.StatusForbidden, "host", fmt.Sprintf("this node does not answer requests to the name %q; "+
-			"use localhost or 127.0.0.1, add the name to the node's setting --trusted-hosts (DUNLIN_TRUSTED_HOSTS), "+
-			"or turn off --loopback-hosts (DUNLIN_LOOPBACK_HOSTS)", web.Shorten(r.Host)))
+			"use localhost or 127.0.0.1, or restart the nodes with that name in --trusted-hosts (with Compose: DUNLIN_TRUSTED_HOSTS)",
+			web.Shorten(r.Host)))
 	}
 	if a.origins.Check(r) == nil {
 		return nil
@@ -30,9 +30,9 @@ func (a *api) checkOrigin(r *http.Request) *web.Problem {
 // privateHosts is the word in Options.TrustedHosts for all hosts that a public site cannot rebind.
 const privateHosts = "private"
 
-// trustsHost reports whether the request names this machine, or one of Options.TrustedHosts.
-func (a *api) trustsHost(r *http.Request) bool {
-	if web.IsLoopback(r.Host) || slices.Contains(a.opt.TrustedHosts, web.Hostname(r.Host)) {
+// answersHost reports whether Options.LoopbackHosts and Options.TrustedHosts allow the request's Host.
+func (a *api) answersHost(r *http.Request) bool {
+	if !a.opt.LoopbackHosts || web.IsLoopback(r.Host) || slices.Contains(a.opt.TrustedHosts, web.Hostname(r.Host)) {
 		return true
 	}
 	// Under TLS, the browser has checked the name against the node's certificate.

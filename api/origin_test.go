@@ -1,6 +1,7 @@
 package api
 
 import (
+	"log/slog"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -86,6 +87,20 @@ func TestTrustedHosts(t *testing.T) {
 					t.Errorf("%s, with private %v: got %d %s, want %d", url, w == private, res.Code, res.Body, want)
 				}
 			}
+		}
+	}
+}
+
+func TestTheLogNamesAnUntrustedHost(t *testing.T) {
+	w := newWorld(t, Options{LoopbackHosts: true, Required: true})
+	var log strings.Builder
+	w.handler.api.log = slog.New(slog.NewTextHandler(&log, nil))
+	for _, url := range []string{"http://db.example.com/kv/b", "http://localhost/kv/b"} {
+		w.handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", url, nil))
+	}
+	for _, want := range []string{"bucket=b untrusted_host=db.example.com status=403", "bucket=b status=401"} {
+		if !strings.Contains(log.String(), want) {
+			t.Errorf("%q is missing in:\n%s", want, log.String())
 		}
 	}
 }

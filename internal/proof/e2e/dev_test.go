@@ -90,9 +90,10 @@ func freeBase(t *testing.T) int {
 // TestDevTour starts a cluster with one command, pastes the curl lines that it prints, kills a node and brings it back
 // from dev's terminal, stops with Ctrl-C and goes on with the data.
 func TestDevTour(t *testing.T) {
+	t.Parallel()
 	need(t, "curl", installed("curl"))
 	dir, base := filepath.Join(t.TempDir(), "cluster"), freeBase(t)
-	d := startDev(t, dir, base)
+	d := startDev(t, dir, base, "--trusted-hosts", "proxy.test")
 	lines := regexp.MustCompile(`(?m)^\s*(curl .*)$`).FindAllStringSubmatch(d.stdout.String(), -1)
 	if len(lines) < 3 {
 		t.Fatalf("dev prints no curl lines:\n%s", d.stdout.String())
@@ -108,6 +109,7 @@ func TestDevTour(t *testing.T) {
 	if out, err := rebound.Output(); err != nil || !strings.Contains(string(out), `"status":403`) {
 		t.Errorf("a request to another name than this machine's: %v, %s", err, out)
 	}
+	expectForHost(t, 200, n3+"/livez", "proxy.test")
 	pid := regexp.MustCompile(`(?m)^n3\s+\S+\s+(\d+)\s`).FindStringSubmatch(d.stdout.String())
 	if pid == nil {
 		t.Fatalf("no pid of n3:\n%s", d.stdout.String())
