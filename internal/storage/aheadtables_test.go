@@ -14,6 +14,7 @@ import (
 // The deletion of a delivered hint is in a table, behind the position that the tables have. A power cut takes its frame, which nobody has synced.
 // The key is reaped. Then the manifest is cut short, and the journal brings the index as far as it was, but without the deletion.
 func TestWhatOnlyTablesHadDoesNotGoBack(t *testing.T) {
+	t.Parallel()
 	for _, cut := range []bool{false, true} {
 		t.Run(fmt.Sprint("frame lost ", cut), func(t *testing.T) {
 			o := Options{Partitions: 4, Durability: OS}

@@ -58,6 +58,7 @@ func collectAll(tb testing.TB, s *Store) {
 // What is still referred to survives the collection of its segment: records and hints of any size, beside writers, readers and
 // later crashes.
 func TestCollection(t *testing.T) {
+	t.Parallel()
 	for _, durability := range []Durability{Fsync, OS} {
 		t.Run(durability.String(), func(t *testing.T) {
 			path := t.TempDir()

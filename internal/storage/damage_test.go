@@ -247,6 +247,7 @@ func TestDamagedEndAfterACleanStop(t *testing.T) {
 
 // A crash does not shorten a segment to less than what badger knows of it.
 func TestSegmentShorterThanBadgerKnows(t *testing.T) {
+	t.Parallel()
 	path, image := t.TempDir(), t.TempDir()
 	s, d := openTest(t, path, Options{Partitions: 8})
 	put(t, s, replica.Key{Partition: 0, Bucket: "b", Key: "a"}, strings.Repeat("v", 1000))

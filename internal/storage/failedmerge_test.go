@@ -79,6 +79,7 @@ func TestATableThatAMergeCannotWriteIsNotLost(t *testing.T) {
 
 // As before, in an index of two levels. The lower one has a value, and the table that cannot be written has the removal of its tombstone.
 func TestATableThatAMergeCannotWriteRevivesNothing(t *testing.T) {
+	t.Parallel()
 	for _, fault := range []bool{false, true} {
 		t.Run(fmt.Sprint("fault ", fault), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 // A young node without fsync is killed. Its next start marks all partitions, and then cannot write dunlin.json. It closes the index, whose last
 // table has the mark and no position. If that table overlaps no other, the first merge brings down only the table before it, which has a hint.
 func TestTheLastTableOfAFailedStartRevivesNothing(t *testing.T) {
+	t.Parallel()
 	for _, fault := range []bool{false, true} {
 		t.Run(fmt.Sprint("fault ", fault), func(t *testing.T) {
 			untilTried(t, func(t *testing.T) bool { return failedStart(t, fault) })

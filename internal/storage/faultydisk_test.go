@@ -105,6 +105,7 @@ func (f faultyFile) Sync() error {
 // Writes, hints and collections meet a full disk and failed syncs. Then the process is killed, or the power is cut. Nothing that was
 // acknowledged or shown is gone, with or without marks.
 func TestAFaultyJournalLosesNothing(t *testing.T) {
+	t.Parallel()
 	for seed := range tier.Seeds(5) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { faultyJournal(t, seed) })

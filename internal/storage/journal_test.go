@@ -48,6 +48,7 @@ func powerCut(tb testing.TB, path string, synced map[string]int64) string {
 
 // What was acknowledged survives a power cut, whatever of it badger had in its tables, over several segments and starts.
 func TestPowerCutKeepsWhatWasAcknowledged(t *testing.T) {
+	t.Parallel()
 	path := t.TempDir()
 	acked := make(map[replica.Key]string)
 	synced := make(map[string]int64)

@@ -25,6 +25,7 @@ func bigObject(node byte, n uint64, size int) vclock.Object {
 }
 
 func TestLargeObjects(t *testing.T) {
+	t.Parallel()
 	path := t.TempDir()
 	s, d := openTest(t, path, Options{})
 	k := replica.Key{Partition: 5, Bucket: "b", Key: "big"}

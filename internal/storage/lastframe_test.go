@@ -199,6 +199,7 @@ func oldThenNew(t *testing.T, k replica.Key, value string) (image, segment strin
 
 // What a start salvages is in the memtable only. If no table gets it, the next start must salvage it again, or mark again.
 func TestSalvagedRecordsOutliveASecondKill(t *testing.T) {
+	t.Parallel()
 	for _, last := range []bool{false, true} {
 		t.Run(fmt.Sprint("last frame ", last), func(t *testing.T) {
 			path, image, second := t.TempDir(), t.TempDir(), t.TempDir()
@@ -307,6 +308,7 @@ func TestFlippedBitBeforeATornCommit(t *testing.T) {
 
 // Power cuts one after the other, during commits and while a segment is begun, with and without tables that are ahead: nothing is marked or refused.
 func TestHealthyCrashesMarkNothing(t *testing.T) {
+	t.Parallel()
 	path, o := t.TempDir(), Options{Partitions: 4}
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
 	for i := range 16 {

@@ -222,6 +222,7 @@ func damageLast(t *testing.T, s *Store, d *Dir) (string, uint32) {
 
 // As TestASecondLossHidesNoFirstOne. The start that finds a third loss fails.
 func TestAFailedThirdStartHidesNoFirstLoss(t *testing.T) {
+	t.Parallel()
 	for _, fails := range []bool{false, true} {
 		t.Run(fmt.Sprint("fails ", fails), func(t *testing.T) {
 			o := Options{Partitions: 4}

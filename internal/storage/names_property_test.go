@@ -18,6 +18,7 @@ import (
 
 // Listings equal a sorted map, whatever happens to the store. Commits take virtual time, so writes run beside the steps of a rebuild.
 func TestListingsEqualASortedMap(t *testing.T) {
+	t.Parallel()
 	seen := make(map[string]int)
 	for seed := range tier.Seeds(16) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

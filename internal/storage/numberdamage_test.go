@@ -12,6 +12,7 @@ import (
 
 // Each frame of a Number is damaged in turn, with and without the names in the layout. The store numbers again, and is killed again.
 func TestDamageOfEachFrameOfNumber(t *testing.T) {
+	t.Parallel()
 	o, names := Options{Partitions: 4}, []string{"own"}
 	s, d := openTest(t, t.TempDir(), o)
 	early, late := replica.Key{Partition: 1, Bucket: "own", Key: "early"}, replica.Key{Partition: 5, Bucket: "own", Key: "late"}

@@ -40,6 +40,7 @@ const patience = 20 * time.Second
 //     the headers that the text leaves out.
 //   - A command that changes nothing is repeated until it answers as in the text.
 func TestTutorial(t *testing.T) {
+	t.Parallel()
 	need(t, "curl", installed("curl"))
 	r := &reader{t: t, dir: t.TempDir(), base: freeBlock(t)}
 	if err := os.Symlink(binary, filepath.Join(r.dir, "dunlin")); err != nil {
