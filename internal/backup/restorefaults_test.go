@@ -17,6 +17,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/proof/testnode"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // throughProxy returns a client whose requests go to the node of c, unless answers returns true.
@@ -74,6 +75,7 @@ func TestAWrongClockRefusesARestoreOfValuesThatExpire(t *testing.T) {
 
 // The proxy answers as a cluster with a member down. No key of the bucket pair has a majority.
 func TestADryRunForeseesTheRefusalsWhileAMemberIsDown(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel() // it mostly waits
 	const unavailable = `{"type":"urn:dunlin:problem:quorum-unavailable","status":503,"retryable":true}`
 	c := testnode.Start(t)

@@ -19,6 +19,7 @@ import (
 // The first commits are in one or two lower levels. The others are dealt to tables of level 0 at random, as merges within that level may leave them. Starts that
 // end after each merge, or fail to sync it, and the merges that follow, must leave each key as its last commit did.
 func TestAStartMendsAnyLevel0(t *testing.T) {
+	tier.Heavy(t)
 	for seed := range tier.Seeds(25) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { mendLevel0(t, rand.New(rand.NewPCG(seed, 0))) })
