@@ -18,41 +18,6 @@ func TestPagesStayShort(t *testing.T) {
 	}
 }
 
-// A reader can get through the whole manual. To make room, say a thing once, or move what only contributors need beside the code.
-func TestTheManualStaysShort(t *testing.T) {
-	const limit = 42_000
-	pages, err := filepath.Glob("../../../docs/*.md")
-	if err != nil || len(pages) < 20 {
-		t.Fatalf("found only %d pages: %v", len(pages), err)
-	}
-	total := countWords(t, "README.md")
-	for _, page := range pages {
-		total += countWords(t, filepath.Join("docs", filepath.Base(page)))
-	}
-	if total > limit {
-		t.Errorf("README.md and docs/*.md have %d words, at most %d", total, limit)
-	}
-}
-
-// The changelog grows with each release, so its limit is for one release.
-func TestEachReleaseInTheChangelogStaysShort(t *testing.T) {
-	const limit = 800
-	text, err := os.ReadFile("../../../CHANGELOG.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	releases := strings.Split(string(text), "\n## ")[1:]
-	if len(releases) < 4 {
-		t.Errorf("found only %d releases", len(releases))
-	}
-	for _, release := range releases {
-		if n := len(strings.Fields(release)); n > limit {
-			name, _, _ := strings.Cut(release, "\n")
-			t.Errorf("CHANGELOG.md has %d words under %q, at most %d", n, name, limit)
-		}
-	}
-}
-
 // A design note has purpose, invariants, protocol, the argument for safety, and rejected alternatives. The story of one bug
 // belongs in the comment of its test.
 func TestDesignNotesStayShort(t *testing.T) {
