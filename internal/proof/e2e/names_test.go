@@ -13,11 +13,20 @@ import (
 	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
-// The last release writes no names. This program must list what that release wrote, also between two of its own starts. The node is
+// Release 0.3 writes no names. This program must list what that release wrote, also between two of its own starts. The node is
 // alone, so no replica can make up for a missing name.
 func TestListingsAfterGoingBackAndForward(t *testing.T) {
 	heavy(t)
-	older := release(t, released)
+	listBackAndForward(t, release(t, thirdRelease))
+}
+
+// The latest release writes names, too. Each program must list by the names that the other one wrote.
+func TestListingsAfterGoingBackToTheLatestRelease(t *testing.T) {
+	heavy(t)
+	listBackAndForward(t, release(t, released))
+}
+
+func listBackAndForward(t *testing.T, older string) {
 	f := newFlock(t, 1)
 	p := f.nodes[0]
 	var keys []string

@@ -18,7 +18,16 @@ import (
 // backup into a new cluster.
 func TestRegionsAndBackupOfTheLatestRelease(t *testing.T) {
 	heavy(t)
-	older := release(t, released)
+	upgradeRegionsAndRestore(t, release(t, released))
+}
+
+// Release 0.3 does not compress between regions, and the trailers of its backups have fewer fields.
+func TestRegionsAndBackupOfTheThirdRelease(t *testing.T) {
+	heavy(t)
+	upgradeRegionsAndRestore(t, release(t, thirdRelease))
+}
+
+func upgradeRegionsAndRestore(t *testing.T, older string) {
 	f := twoRegions(t, older)
 	east, west := f.nodes[:3], f.nodes[3:]
 	ofEast, ofWest := clientOf(t, east), clientOf(t, west)

@@ -16,48 +16,61 @@ import (
 // brings them into its own format.
 func TestDataOfEarlierPrograms(t *testing.T) {
 	heavy(t)
-	for commit, format := range map[string]int{"b6e2dbe": 1, firstRelease: 2, secondRelease: 2, released: 2} {
-		t.Run(commit, func(t *testing.T) {
+	for _, c := range []struct {
+		name, commit string
+		format       int // of the directory
+	}{
+		{"format1", "b6e2dbe", 1}, {"0.1", firstRelease, 2}, {"0.2", secondRelease, 2}, {"0.3", thirdRelease, 2}, {"latest", released, 2},
+	} {
+		t.Run(c.name, func(t *testing.T) {
 			t.Parallel() // they mostly wait
-			older := release(t, commit)
-			f := newFlock(t, 4)
-			for _, p := range f.nodes {
-				p.program, p.env = older, append(p.env, "DUNLIN_SECRET="+upgradeSecret)
-			}
-			f.start(f.nodes...)
-			f.ready(f.nodes...)
-			var client *regular
-			if commit == secondRelease || commit == released {
-				client = newRegular(t, f.nodes[0])
-			}
-			var kept *keepsakes
-			if commit == released {
-				kept = newKeepsakes(t, f, f.nodes)
-			}
-			legacy := bequeath(t, f)
-			for _, p := range f.nodes {
-				if p.Process != nil {
-					f.signal(p, syscall.SIGKILL)
-				}
-				if got := formatOf(t, p); got != format {
-					t.Errorf("the directory of %s has format %d, want %d", p.name, got, format)
-				}
-				p.program = binary
-			}
-			f.start(f.nodes...)
-			f.signal(f.nodes[0], syscall.SIGKILL)
-			f.signal(f.nodes[1], syscall.SIGKILL)
-			f.start(f.nodes[:2]...)
-			f.ready(f.nodes...)
-			settled(t, f, 2*time.Minute)
-			legacy.check(t, f)
-			if client != nil {
-				client.visit(t, f.nodes)
-			}
-			if kept != nil {
-				kept.visit(t, f.nodes)
-			}
+			openDataOf(t, c.commit, c.format)
 		})
+	}
+}
+
+func openDataOf(t *testing.T, commit string, format int) {
+	older := release(t, commit)
+	f := newFlock(t, 4)
+	for _, p := range f.nodes {
+		p.program, p.env = older, append(p.env, "DUNLIN_SECRET="+upgradeSecret)
+	}
+	f.start(f.nodes...)
+	f.ready(f.nodes...)
+	var clients []visitor
+	if since(secondRelease, commit) {
+		clients = append(clients, newRegular(t, f.nodes[0]))
+	}
+	if since(thirdRelease, commit) {
+		clients = append(clients, newKeepsakes(t, f, f.nodes))
+	}
+	var counter *settledCounter
+	if since(fourthRelease, commit) {
+		counter = newSettledCounter(t, f.nodes)
+		clients = append(clients, counter, newFollowedBucket(t, f.nodes))
+	}
+	legacy := bequeath(t, f)
+	for _, p := range f.nodes {
+		if p.Process != nil {
+			f.signal(p, syscall.SIGKILL)
+		}
+		if got := formatOf(t, p); got != format {
+			t.Errorf("the directory of %s has format %d, want %d", p.name, got, format)
+		}
+		p.program = binary
+	}
+	if counter != nil {
+		counter.checkFormat(t, counter.primaries[0])
+	}
+	f.start(f.nodes...)
+	f.signal(f.nodes[0], syscall.SIGKILL)
+	f.signal(f.nodes[1], syscall.SIGKILL)
+	f.start(f.nodes[:2]...)
+	f.ready(f.nodes...)
+	settled(t, f, 2*time.Minute)
+	legacy.check(t, f)
+	for _, c := range clients {
+		c.visit(t, f.nodes)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -16,8 +17,17 @@ import (
 const (
 	firstRelease  = "43ecd38" // 0.1
 	secondRelease = "a6a6468" // 0.2, the last without types, strong buckets and regions
-	released      = "4755fc9" // 0.3, the latest
+	thirdRelease  = "4755fc9" // 0.3, the last without feeds, settled counters and the index of names
+	fourthRelease = "9c97e4f" // 0.4
+
+	released = fourthRelease // the latest
 )
+
+// since reports whether commit is the release first or a later release.
+func since(first, commit string) bool {
+	releases := []string{firstRelease, secondRelease, thirdRelease, fourthRelease}
+	return slices.Contains(releases[slices.Index(releases, first):], commit)
+}
 
 // release returns the program of an earlier commit, which is built from the history of this repository, once for each
 // version of Go, and kept in the user's cache.

@@ -22,12 +22,23 @@ import (
 // An operator replaces the program of the latest release by this one, node after node, while clients work. One node goes back
 // to the release for a while. A new node joins the mixed cluster and leaves it later. Nothing acknowledged is lost, nothing
 // deleted comes back, and no request fails. Tokens, sessions and contexts of either program work on all nodes, and so do typed
-// and strong keys.
+// and strong keys, a counter with settled receipts, and the cursors of a feed.
 func TestRollingUpgrade(t *testing.T) {
 	heavy(t)
-	u := beginUpgrade(t, released)
+	upgradeAndGoBack(t, released)
+}
+
+// Release 0.3 has typed and strong keys, but no feeds and no settled counters.
+func TestRollingUpgradeFromTheThirdRelease(t *testing.T) {
+	heavy(t)
+	upgradeAndGoBack(t, thirdRelease)
+}
+
+// upgradeAndGoBack upgrades from a release that knows types and strong buckets.
+func upgradeAndGoBack(t *testing.T, commit string) {
+	u := beginUpgrade(t, commit)
 	u.replace(u.nodes[2], binary)
-	u.replace(u.nodes[0], release(t, released))
+	u.replace(u.nodes[0], release(t, commit))
 	u.leave(u.nodes[3], u.nodes[0])
 	u.replace(u.nodes[0], binary)
 	u.awaitOlder(0)
@@ -59,15 +70,25 @@ func beginUpgrade(t *testing.T, commit string) *upgrade {
 	f.nodes[3].program = binary
 	f.start(f.nodes[:3]...)
 	f.ready(f.nodes[:3]...)
+	var visitors []visitor
+	var counter *settledCounter
+	if since(fourthRelease, commit) { // before the workload, which would slow down the counter's many writes
+		counter = newSettledCounter(t, f.nodes[:3])
+		visitors = []visitor{counter, newFollowedBucket(t, f.nodes[:3])}
+	}
 	u := startUpgrade(f, commit, f.nodes[:3]...)
 	if commit != firstRelease {
 		u.regular = newRegular(t, f.nodes[0])
 	}
-	if commit == released {
-		u.keepsakes = newKeepsakes(t, f, f.nodes[:3])
+	if since(thirdRelease, commit) {
+		u.visitors = append(visitors, newKeepsakes(t, f, f.nodes[:3]))
 	}
 	u.work("all nodes run the release")
-	u.replace(f.nodes[0], binary)
+	u.stop(f.nodes[0])
+	if counter != nil {
+		counter.checkFormat(t, f.nodes[0])
+	}
+	u.restart(f.nodes[0], binary)
 	f.start(f.nodes[3])
 	f.ready(f.nodes[3])
 	f.settledAt(4, f.nodes...)
@@ -103,6 +124,11 @@ func upgradeToTypes(t *testing.T, commit string) {
 	u.judge()
 }
 
+// visitor is a client that checks and changes its data through each running node.
+type visitor interface {
+	visit(t *testing.T, nodes []*process)
+}
+
 // upgrade is a cluster whose programs are replaced while clients work.
 type upgrade struct {
 	*flock
@@ -112,7 +138,7 @@ type upgrade struct {
 	workload   *workload.Workload // many clients that share keys
 	diary      *diary             // a few that know exactly what there must be
 	regular    *regular           // nil: the older program is the first release, which has no users and no sessions
-	keepsakes  *keepsakes         // nil: the older program knows no typed and strong keys
+	visitors   []visitor          // clients of typed keys, strong keys and feeds, if the older program has those
 	stops      atomic.Int64       // of nodes of the first release, begun and ended: odd while one stops
 
 	mu       sync.Mutex
@@ -121,7 +147,7 @@ type upgrade struct {
 
 func startUpgrade(f *flock, commit string, nodes ...*process) *upgrade {
 	u := &upgrade{flock: f, away: map[string]*atomic.Bool{}, history: checker.History{Title: "a rolling upgrade", Options: checker.Options{N: 3}}}
-	if commit != released {
+	if !since(thirdRelease, commit) {
 		u.rolledBack = [2]string{f.nodes[0].http, f.nodes[1].http}
 	}
 	at := reachable(f.nodes)
@@ -226,49 +252,58 @@ func (u *upgrade) seen() []string {
 // replace stops a node and starts it with another program.
 func (u *upgrade) replace(p *process, program string) {
 	u.t.Helper()
-	u.away[p.http].Store(true)
 	u.stop(p)
+	u.restart(p, program)
+}
+
+// restart lets the clients work without a stopped node, and then starts it with the program.
+func (u *upgrade) restart(p *process, program string) {
+	u.t.Helper()
 	u.work(p.name + " is away")
-	if u.keepsakes != nil {
-		u.keepsakes.visit(u.t, u.nodes)
+	for _, v := range u.visitors {
+		v.visit(u.t, u.nodes)
 	}
 	p.program = program
 	u.start(p)
 	u.ready(p)
-	poll.Eventually(u.t, time.Minute, "all nodes know that "+p.name+" is back", func() error {
-		for _, o := range u.nodes {
-			if o.Process == nil {
-				continue
-			}
-			var doc struct {
-				Members []struct {
-					Name  string
-					Alive bool
-				}
-			}
-			if err := fetch(u.t, o.url("/cluster/members"), &doc); err != nil {
-				return err
-			}
-			for _, m := range doc.Members {
-				if !m.Alive {
-					return fmt.Errorf("%s takes %s for dead", o.name, m.Name)
-				}
-			}
-		}
-		return nil
-	})
+	poll.Eventually(u.t, time.Minute, "all nodes know that "+p.name+" is back", func() error { return allAlive(u.t, u.nodes) })
 	u.admit(p)
 	u.work(p.name + " is back")
 	if u.regular != nil {
 		u.regular.visit(u.t, u.nodes)
 	}
-	if u.keepsakes != nil {
-		u.keepsakes.visit(u.t, u.nodes)
+	for _, v := range u.visitors {
+		v.visit(u.t, u.nodes)
 	}
+}
+
+// allAlive returns an error if a running node takes a member for dead.
+func allAlive(t *testing.T, nodes []*process) error {
+	for _, o := range nodes {
+		if o.Process == nil {
+			continue
+		}
+		var doc struct {
+			Members []struct {
+				Name  string
+				Alive bool
+			}
+		}
+		if err := fetch(t, o.url("/cluster/members"), &doc); err != nil {
+			return err
+		}
+		for _, m := range doc.Members {
+			if !m.Alive {
+				return fmt.Errorf("%s takes %s for dead", o.name, m.Name)
+			}
+		}
+	}
+	return nil
 }
 
 func (u *upgrade) stop(p *process) {
 	u.t.Helper()
+	u.away[p.http].Store(true)
 	if p.program != binary && u.regular == nil {
 		u.stops.Add(1)
 		defer u.stops.Add(1)
