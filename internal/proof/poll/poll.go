@@ -18,21 +18,40 @@ var errFalse = errors.New("the condition is false")
 // interrupts a check. In a synctest bubble it waits in virtual time.
 func Eventually[C Condition](t testing.TB, limit time.Duration, what string, holds C) {
 	t.Helper()
+	if err := wait(limit, holds); err != nil {
+		t.Fatalf("waited %v in vain: %s: %v", limit, what, err)
+	}
+}
+
+// Ready is Eventually for a condition that compares no stored value, such as a node that answers. At the limit it calls TimedOut.
+func Ready[C Condition](t testing.TB, limit time.Duration, what string, holds C) {
+	t.Helper()
+	if err := wait(limit, holds); err != nil {
+		TimedOut(t, "waited %v in vain: %s: %v", limit, what, err)
+	}
+}
+
+// wait returns nil when the condition holds, or its last error when limit has passed.
+func wait(limit time.Duration, condition any) error {
 	begin := time.Now()
-	for err := check(holds); err != nil; err = check(holds) {
+	for {
+		err := check(condition)
 		waited := time.Since(begin)
-		if waited >= limit {
-			t.Fatalf("waited %v in vain: %s: %v", limit, what, err)
+		if err == nil || waited >= limit {
+			return err
 		}
 		time.Sleep(min(pause(begin), limit-waited))
 	}
 }
 
+// virtual reports whether now comes from the clock of a synctest bubble, which has no monotonic reading.
+func virtual(now time.Time) bool { return now == now.Round(0) }
+
 // pause returns the time between two checks. Real time is dear, so there the pause is a tenth of the time waited so far. In a
 // bubble it is always the longest, which needs the fewest checks.
 func pause(begin time.Time) time.Duration {
 	const shortest, longest = time.Millisecond, 100 * time.Millisecond
-	if begin == begin.Round(0) { // a bubble's clock has no monotonic reading
+	if virtual(begin) {
 		return longest
 	}
 	return min(max(time.Since(begin)/10, shortest), longest)
