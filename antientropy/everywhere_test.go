@@ -89,7 +89,7 @@ func TestAWriteDuringAnExchangeIsNotEverywhere(t *testing.T) {
 func TestNothingPassesForEverywhereThatIsNot(t *testing.T) {
 	tier.SkipRace(t, "15,000 steps, one after another")
 	known := 0
-	for seed := range uint64(50) {
+	for seed := range tier.AllSeeds(50) {
 		synctest.Test(t, func(t *testing.T) {
 			dice := rand.New(rand.NewPCG(seed, 1))
 			w := newWorld(t, worldOptions{nodes: 4, partitions: 4, idle: true})

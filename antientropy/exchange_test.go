@@ -14,6 +14,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/proof/peernet"
+	"github.com/dunlindb/dunlin/internal/proof/property"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/vclock"
@@ -39,7 +40,7 @@ func drawSteps(t *rapid.T) []step {
 // Whatever replicas have missed, they end byte-identical, through lost, doubled and late messages, and hold what a
 // merge of all of them holds.
 func TestRandomDivergenceConverges(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		nodes := rapid.IntRange(3, 5).Draw(rt, "nodes")
 		steps := drawSteps(rt)
 		faults := rapid.SliceOfN(rapid.IntRange(0, 9), 0, 30).Draw(rt, "faults")
@@ -182,7 +183,7 @@ func TestFewDifferencesCostFewBytes(t *testing.T) {
 
 // The exchange itself finds exactly the keys that differ, in whatever leaves they lie.
 func TestExchangeMovesExactlyTheDifference(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		total := rapid.IntRange(1, 400).Draw(rt, "keys")
 		changed := rapid.SliceOfNDistinct(rapid.IntRange(0, total-1), 0, min(total, 60), rapid.ID[int]).Draw(rt, "changed")
 		problem := ""

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/dunlindb/dunlin/internal/proof/property"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -46,7 +47,7 @@ func drawSet(t *rapid.T, name string) (map[replica.Cursor]byte, []replica.KeyEnt
 
 // Walking two paged lists together finds exactly the difference of the two sets, whatever the pages.
 func TestJoinIsTheDifferenceOfSets(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		mine, mineList := drawSet(t, "mine")
 		theirs, theirList := drawSet(t, "theirs")
 		own := newLocalList(&pages{all: mineList, size: rapid.IntRange(1, 5).Draw(t, "own page")}, span{}, func(*replica.KeyEntry) {})

@@ -103,6 +103,7 @@ func twoJoinersAndASecondChange(t *testing.T, marks [6]replica.Mark, filled bool
 // 200 000 keys to an empty node: the sums of leaves are not asked for, and a message carries many keys of many
 // partitions.
 func TestFillingAnEmptyNodeIsEfficient(t *testing.T) {
+	tier.Heavy(t)
 	tier.SkipRace(t, "it measures")
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t, worldOptions{nodes: 2, members: 1, partitions: 256, n: 2, idle: true})

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/proof/property"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -80,7 +81,7 @@ func TestExpiryOfAnOperation(t *testing.T) {
 }
 
 func TestExpiryComesBackAsItWas(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		now := time.UnixMilli(rapid.Int64Range(0, 1<<42).Draw(t, "now"))
 		at := now.UnixMilli() + rapid.Int64Range(1, buckets.MaxTTL.Milliseconds()).Draw(t, "ttl")
 		got, p := parseExpires(expires(&vclock.Sibling{Expiry: at}), now)

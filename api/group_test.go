@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // GetGroup leaves the keys that begin with "odd" to Get, and all keys while calls block or fail.
@@ -64,7 +65,7 @@ func randomBatch(rnd *rand.Rand) string {
 }
 
 func TestALineHasTheSameResultInAGroup(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range tier.AllSeeds(10) {
 		synctest.Test(t, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 0))
 			grouped, alone := newWorld(t, Options{}), newWorld(t, Options{})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -158,7 +159,7 @@ func TestAStuckWriteDoesNotHoldUpItsGroup(t *testing.T) {
 
 // Whatever happens to the messages, no write is minted twice, an acknowledged one is stored, and one with the outcome none is not.
 func TestAGroupUnderFaults(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range tier.AllSeeds(200) {
 		synctest.Test(t, func(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(seed, 0))
 			w, reqs := newWorld(t, 5), groupOf(12, false)

@@ -45,11 +45,7 @@ var promisedKeys = []string{"k0", "k2"}
 // What clients are told in random schedules keeps the promises of docs/consistency.md, as package checker judges them. DUNLIN_SCHEDULES says how
 // many schedules are played, DUNLIN_SEED which is the first.
 func TestPromises(t *testing.T) {
-	usual := uint64(40)
-	if tier.Race {
-		usual = 8
-	}
-	first := number(t, "DUNLIN_SEED", 0)
+	first, usual := tier.Seed(), uint64(tier.Share(64))
 	for seed := first; seed < first+number(t, "DUNLIN_SCHEDULES", usual) && !t.Failed(); seed++ {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPromises(t, seed)

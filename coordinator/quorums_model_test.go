@@ -28,11 +28,7 @@ type quorumsModel struct {
 // With R+W>N, a read that is not degraded and a listing see every acknowledged write that a live node holds, unless a node that is
 // down holds a hint of the write.
 func TestReadsMeetAcknowledgedWrites(t *testing.T) {
-	seeds := uint64(300)
-	if tier.Race {
-		seeds = 30
-	}
-	for seed := range seeds {
+	for seed := range tier.Seeds(300) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 6)
 			defer w.close()

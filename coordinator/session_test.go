@@ -127,11 +127,8 @@ func (c *reader) run(t *testing.T, seed uint64) {
 }
 
 func TestSessionsReadWhatTheyHaveSeen(t *testing.T) {
-	with, without, seeds := reader{}, reader{off: true}, 60
-	if tier.Race {
-		seeds = 12
-	}
-	for seed := range uint64(seeds) {
+	with, without, seeds := reader{}, reader{off: true}, tier.Share(96)
+	for seed := range tier.AllSeeds(seeds) {
 		synctest.Test(t, func(t *testing.T) { with.run(t, seed) })
 		if with.behind > 0 {
 			t.Fatalf("seed %d: an answer lacks what the client has seen, and does not say so", seed)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/dunlindb/dunlin/internal/proof/property"
 )
 
 func mustNext(t testing.TB, l Layout, c Change) Layout {
@@ -27,7 +29,7 @@ func freshMember(name string) Member {
 
 // The same change of the same layout gives the same table, in any order of members and of the change's lists.
 func TestNextInAnyOrder(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		l := genLayout.Draw(t, "layout")
 		l.Epoch = 1 + l.Epoch/2
 		if rapid.Bool().Draw(t, "has a table") {
@@ -69,7 +71,7 @@ func mustNextRapid(t *rapid.T, l Layout, c Change) Layout {
 
 // A ring has the table's primaries, with fewer replicas a part of them, and with more all of them.
 func TestRingOfTable(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		l := genLayout.Draw(t, "layout")
 		l.Epoch = 1 + l.Epoch/2
 		l = mustNextRapid(t, l, Change{Join: []Member{freshMember("new1")}})

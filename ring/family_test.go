@@ -36,9 +36,9 @@ var families = []family{
 	{"some zoneless", cycle(2), cycle("a", "", "b", "c", "d")},
 }
 
-// some returns all families, or under the race detector a few of each kind.
+// some returns all families in a full run, and otherwise a few of each kind.
 func some() []family {
-	if !tier.Race {
+	if tier.Full() {
 		return families
 	}
 	return []family{families[1], families[5], families[9], families[11], families[13]}

@@ -14,6 +14,8 @@ import (
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/dunlindb/dunlin/internal/proof/property"
 )
 
 func sampleLayout() Layout {
@@ -133,7 +135,7 @@ var genFullLayout = rapid.Custom(func(t *rapid.T) Layout {
 })
 
 func TestLayoutRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		l := genFullLayout.Draw(t, "layout")
 		other := l
 		other.Members = rapid.Permutation(l.Members).Draw(t, "order")

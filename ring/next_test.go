@@ -8,18 +8,20 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
-// Changes are tested with ids that nobody has seen before. A failure names the seed.
+// Changes are tested with random ids. A failure names the seed.
 var (
-	seedFlag  = flag.Uint64("ring.seed", 0, "seed of the tests of changes; 0 draws one")
+	seedFlag  = flag.Uint64("ring.seed", 0, "seed of the tests of changes; 0 derives it from DUNLIN_SEED")
 	roundFlag = flag.Int("ring.rounds", 1, "rounds of the tests of changes, each with a seed of its own")
 )
 
 func eachRound(t *testing.T, test func(t *testing.T, rnd *rand.Rand, a *account)) {
 	seed := *seedFlag
 	if seed == 0 {
-		seed = rand.Uint64()
+		seed = tier.Seed() + 1
 	}
 	a := &account{least: 9}
 	for round := range uint64(*roundFlag) {

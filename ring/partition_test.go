@@ -9,6 +9,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"pgregory.net/rapid"
+
+	"github.com/dunlindb/dunlin/internal/proof/property"
 )
 
 // Where a key is stored must never change.
@@ -32,7 +34,7 @@ func TestGoldenPartitions(t *testing.T) {
 }
 
 func TestPartitionProperties(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		bucket, key := rapid.String().Draw(t, "bucket"), rapid.String().Draw(t, "key")
 		width := rapid.IntRange(0, 16).Draw(t, "log2 q")
 		p := PartitionOf(1<<width, bucket, key)

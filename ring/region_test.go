@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // regionalLayout has two regions that hold copies, and one that does not. Its table is written by hand.
@@ -95,7 +97,7 @@ func randomChange(rnd *rand.Rand, l Layout) (c Change, concerns []string) {
 
 func TestRandomChangesKeepNCopiesInEachRegion(t *testing.T) {
 	regional := 0
-	for seed := range uint64(12) {
+	for seed := range tier.AllSeeds(12) {
 		rnd := rand.New(rand.NewPCG(seed, 45))
 		l := inRegions([]string{"aaabbb", "aabbbbc", "a"}[seed%3], 1+rnd.IntN(3))
 		if seed%4 == 0 {

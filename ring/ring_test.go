@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
+	"github.com/dunlindb/dunlin/internal/proof/property"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
@@ -45,7 +46,7 @@ func zoneSet(r *Ring, ids []NodeID) (distinct int) {
 }
 
 func TestWalkProperties(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		l := genLayout.Draw(t, "layout")
 		n := rapid.IntRange(1, MaxN).Draw(t, "n")
 		r, err := New(l, n)
@@ -89,7 +90,7 @@ func TestWalkProperties(t *testing.T) {
 }
 
 func TestOwnedCounts(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		r, err := New(genLayout.Draw(t, "layout"), 3)
 		if err != nil {
 			t.Fatal(err)
@@ -118,7 +119,7 @@ func TestOwnedCounts(t *testing.T) {
 
 // The ring depends on ids, zones, weights, Q, N and n: not on order, names, the cluster or the epoch.
 func TestSameRingFromSameLayout(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		l := genLayout.Draw(t, "layout")
 		other := l
 		other.Members = rapid.Permutation(l.Members).Draw(t, "order")

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/dunlindb/dunlin/internal/proof/property"
 	"github.com/dunlindb/dunlin/internal/wire"
 )
 
@@ -27,7 +28,7 @@ func decoded(b []byte) (Object, error) {
 }
 
 func TestCodecRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		states := history(t)
 		o := pick(t, states, "object")
 		got, err := decoded(encoded(o))

@@ -5,6 +5,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/dunlindb/dunlin/internal/proof/property"
 )
 
 func pick(t *rapid.T, states []Object, name string) Object {
@@ -15,7 +17,7 @@ func pick(t *rapid.T, states []Object, name string) Object {
 func same(a, b Object) bool { return a.Equal(b) && cmp.Equal(a.Retired, b.Retired) }
 
 func TestMergeLaws(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		states := history(t)
 		a, b, c := pick(t, states, "a"), pick(t, states, "b"), pick(t, states, "c")
 		if !same(Merge(a, a), a) {

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/dunlindb/dunlin/internal/proof/property"
 )
 
 // An oracle keeps explicit causal histories: the set of all writes that a state has seen, and which of them are
@@ -53,7 +55,7 @@ func (o oracle) merge(p oracle) oracle {
 // restarts and lost state, and compares every state with the oracle: no live sibling ever vanishes and no
 // overwritten one ever stays. (Lost state loses in both; what peers hold must come back unharmed.)
 func TestModelAgainstCausalHistories(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		var births uint64
 		n := rapid.IntRange(2, 4).Draw(t, "replicas")
 		rs, os := make([]*replica, n), make([]oracle, n)

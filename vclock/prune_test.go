@@ -5,11 +5,13 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/dunlindb/dunlin/internal/proof/property"
 )
 
 // PROTOCOL: what is pruned is what nothing in the object needs, the same for all who hold it.
 func TestPrunedKeepsWhatIsNeeded(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		o := pick(t, history(t), "o")
 		p := o.Pruned()
 		if !same(p.Pruned(), p) {

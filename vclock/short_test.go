@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/dunlindb/dunlin/internal/proof/property"
 )
 
 func requestID(i int) WriteID {
@@ -110,7 +112,7 @@ func TestValueOfALostEntryGoesWithTheNextMerge(t *testing.T) {
 }
 
 func TestPackedVectorRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		var v VersionVector
 		for range rapid.IntRange(0, 40).Draw(t, "entries") {
 			birth := Birth{Millis: rapid.Uint64().Draw(t, "millis"), Rand: rapid.Uint64().Draw(t, "rand")}

@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/dunlindb/dunlin/internal/proof/property"
 )
 
 // The text of a dot is part of the HTTP interface.
 func TestDotText(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		d := Dot{
 			Actor:   Actor{Birth: Birth{Millis: rapid.Uint64().Draw(t, "millis"), Rand: rapid.Uint64().Draw(t, "rand")}},
 			Counter: rapid.Uint64().Draw(t, "counter"),

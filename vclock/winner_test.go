@@ -3,11 +3,13 @@ package vclock
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // Under lww, no write and no merge lowers the stamp of a replica's winner, however late the write and whatever has expired.
 func TestTheWinnerNeverGoesBack(t *testing.T) {
-	for seed := range uint64(3000) {
+	for seed := range tier.AllSeeds(3000) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		a, b, c := three()
 		var held []Write

@@ -25,6 +25,7 @@ const (
 // 10,000 idle connections cost bounded memory, and the server still answers others. The clients are a process of
 // their own: both ends in one would need more open files than many machines allow one process.
 func TestManyIdleConnections(t *testing.T) {
+	tier.Heavy(t)
 	tier.SkipRace(t, "it opens thousands of connections")
 	var rl syscall.Rlimit // Go has raised the soft limit to the hard one already
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &rl); err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/apitest"
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // Browsers and load balancers connect ahead of their requests. A node that stops does not wait for what they may never ask.
@@ -27,7 +28,7 @@ func TestShutdownDoesNotWaitForSilentConnections(t *testing.T) {
 			t.Error(err)
 		}
 		if took := time.Since(begun); took > 2*time.Second {
-			t.Errorf("the stop took %v", took)
+			poll.TimedOut(t, "the stop took %v", took)
 		}
 	})
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/certs"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // expectRun runs a command in this process, and checks its exit code and that its output has a text.
@@ -29,6 +30,7 @@ func expectRun(t *testing.T, code int, want string, args ...string) (output stri
 
 // Each refusal on the way to a node with client certificates gives the advice that the next command follows.
 func TestAdviceAboutHTTPSWorks(t *testing.T) {
+	tier.Heavy(t)
 	t.Chdir(t.TempDir())
 	expectRun(t, 0, "", "cert", "keys", "--hosts", "n1")
 	expectRun(t, 0, "", "cert", "keys", "--client", "ada")

@@ -50,7 +50,7 @@ func singleNode(t *testing.T, settings ...func(*config.Config)) string {
 		}
 	})
 	url := "http://" + n.Addr().String()
-	poll.Eventually(t, patience, "a node that is ready", func() bool {
+	poll.Ready(t, patience, "a node that is ready", func() bool {
 		resp, err := http.Get(url + "/readyz")
 		if err != nil {
 			return false
@@ -83,6 +83,7 @@ func bench(t *testing.T, args ...string) (r loadgen.Result, said string) {
 // A small load on a real node: what the load counts is what the node did, and
 // the files are there.
 func TestBenchAgainstARealNode(t *testing.T) {
+	tier.Heavy(t)
 	tier.SkipRace(t, "it starts a node and loads it for seconds")
 	url := singleNode(t)
 	plot := filepath.Join(t.TempDir(), "out.png")

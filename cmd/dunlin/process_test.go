@@ -85,7 +85,7 @@ func (p *process) exits(t *testing.T, code int) {
 	select {
 	case <-p.done:
 	case <-time.After(patience):
-		t.Fatalf("does not end:\n%s", p.output())
+		poll.TimedOut(t, "does not end:\n%s", p.output())
 	}
 	if got := p.ProcessState.ExitCode(); got != code {
 		t.Fatalf("exit code %d, want %d:\n%s", got, code, p.output())

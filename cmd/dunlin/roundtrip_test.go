@@ -16,6 +16,7 @@ import (
 
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/proof/testnode"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
@@ -76,7 +77,7 @@ func held(ctx context.Context, t *testing.T, b *client.Bucket) map[string][]stri
 func TestWhatIsListedCanBeLoaded(t *testing.T) {
 	c := testnode.Start(t)
 	url := c.Endpoints()[0]
-	seed := uint64(time.Now().UnixNano())
+	seed := tier.Seed()
 	t.Logf("seed %d", seed)
 	fill(t, c.Bucket("from"), rand.New(rand.NewPCG(seed, 0)))
 	var lines, out, notes bytes.Buffer

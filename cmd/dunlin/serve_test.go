@@ -44,11 +44,11 @@ func TestServeOutlivesItsLogAndItsTerminal(t *testing.T) {
 		}
 		return err == nil
 	}
-	poll.Eventually(t, patience, "the node without a log to answer", answers)
+	poll.Ready(t, patience, "the node without a log to answer", answers)
 	if err := node.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	poll.Eventually(t, patience, "the node without a terminal to answer", answers)
+	poll.Ready(t, patience, "the node without a terminal to answer", answers)
 	if err := node.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/testnode"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // Commands and the console make three decisions by the wording of a node's message. These tests take each message from a real node.
@@ -26,6 +27,7 @@ func TestTheAdviceAboutCredentialsMatchesARealNode(t *testing.T) {
 
 // With n=1, one of two members refuses to repair a partition because it does not own it. The command must skip that member.
 func TestRepairSkipsARealNodeThatDoesNotOwnThePartition(t *testing.T) {
+	tier.Heavy(t)
 	var seed config.Seed
 	first := testnode.Start(t, func(c *config.Config) { c.N, c.Partitions, seed.Addr = 1, 4, c.Gossip })
 	second := testnode.Start(t, func(c *config.Config) { c.Name, c.N, c.Partitions, c.Seeds = "n2", 1, 4, []config.Seed{seed} })

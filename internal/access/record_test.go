@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/dunlindb/dunlin/internal/proof/property"
 	"github.com/dunlindb/dunlin/internal/spread"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
@@ -57,7 +58,7 @@ func history(t *rapid.T) (replicas [3]record, deleted, revoked map[[32]byte]bool
 }
 
 func TestMergeLaws(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		rs, deleted, revoked := history(t)
 		a, b, c := rs[0], rs[1], rs[2]
 		same := func(law string, x, y record) {

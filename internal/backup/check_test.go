@@ -140,9 +140,7 @@ func TestASmallBucketIsListedOnce(t *testing.T) {
 // JSON takes six bytes for a zero byte, so the page with these siblings has 72 MB.
 func TestLargeSiblingsOfZeroBytesAreSaved(t *testing.T) {
 	tier.Heavy(t)
-	if tier.Race {
-		t.Skip("under the race detector, a page of 72 MB may take longer than a backup waits for it")
-	}
+	tier.SkipRace(t, "a page of 72 MB may take longer than a backup waits for it")
 	c := testnode.Start(t, func(c *config.Config) { c.MaxValue = config.MaxMaxValue })
 	const size = 6_000_000
 	for range 2 {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/proof/testnode"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // night runs the job with --keep 2.
@@ -163,7 +164,7 @@ func TestANightRemovesInterruptedFilesAndSparesARunningJob(t *testing.T) {
 
 // Jobs begin, finish and die in any order, while the clock jumps. Each job that finishes prunes.
 func TestOverlappingJobsAndWrongClocksKeepTheNewestBackups(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range tier.AllSeeds(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		keep := 1 + rng.IntN(3)
 		var all, running, made []dated // the newest first

@@ -18,6 +18,7 @@ import (
 
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/bulk"
+	"github.com/dunlindb/dunlin/internal/proof/property"
 	"github.com/dunlindb/dunlin/internal/proof/testnode"
 )
 
@@ -85,7 +86,7 @@ func harm(t *rapid.T, part []byte) []byte {
 
 func TestEachWholePartCountsWhicheverOthersAreDamaged(t *testing.T) {
 	whole, parts := sampleParts()
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		var file []byte
 		var intact, visited []int
 		for i, part := range parts {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/proof/testnode"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 var (
@@ -108,7 +109,7 @@ func unchangeable(t *testing.T, c *client.Client) map[string]bool {
 func TestAnyHistoryIsRestored(t *testing.T) {
 	from, to := testnode.Start(t, withStrongBuckets), testnode.Start(t, withStrongBuckets)
 	var buckets []string
-	for seed := range uint64(2) {
+	for seed := range tier.AllSeeds(2) {
 		h := history{rand.New(rand.NewPCG(seed, 0)), t, from}
 		for i, kind := range eventualKinds {
 			buckets = append(buckets, fmt.Sprintf("seed%d-%d", seed, i))

@@ -16,6 +16,8 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 	"pgregory.net/rapid"
+
+	"github.com/dunlindb/dunlin/internal/proof/property"
 )
 
 // troubledS3 starts a store that refuses the requests for which denies returns true.
@@ -112,7 +114,7 @@ func TestTwoJobsOnOnePathLoseNoKeyUnnoticed(t *testing.T) {
 		}
 		return false
 	})))
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		paths++
 		name, errs := fmt.Sprint(paths), make([]error, 2)
 		careless.Store(rapid.Bool().Draw(r, "the store ignores If-None-Match"))

@@ -15,11 +15,7 @@ import (
 // Changes, what takes them back, crashes and cuts come in random order. No
 // epoch may have two layouts, and in the end every member can have the layout changed.
 func TestNoOrderOfChangesAndCrashesForksAnEpoch(t *testing.T) {
-	seeds := uint64(8)
-	if tier.Race {
-		seeds = 3
-	}
-	for seed := range seeds {
+	for seed := range tier.Seeds(24) {
 		inWorld(t, func(t *testing.T, w *world) {
 			c := &epochChaos{w: w, seed: seed, rand: rand.New(rand.NewPCG(seed, 3)), decided: map[uint64]digest{}}
 			c.cfgs, c.nodes = w.members(3 + c.rand.IntN(3))

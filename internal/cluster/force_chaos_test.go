@@ -22,11 +22,11 @@ import (
 // forced apart.
 func TestNoOrderOfForcedRemovalsDividesThoseWhoAreLeft(t *testing.T) {
 	tier.Heavy(t)
-	used, seeds := 0, uint64(24)
+	used, seeds := 0, 24
 	if tier.Race {
 		seeds = 6
 	}
-	for seed := range seeds {
+	for seed := range tier.AllSeeds(seeds) {
 		inWorld(t, func(t *testing.T, w *world) {
 			c := &forceChaos{w: w, seed: seed, rand: rand.New(rand.NewPCG(seed, 5)), made: map[[16]byte]ring.Layout{}, used: map[[16]byte]bool{}}
 			c.cfgs, c.nodes = w.members(4 + c.rand.IntN(3))
@@ -51,7 +51,7 @@ func TestNoOrderOfForcedRemovalsDividesThoseWhoAreLeft(t *testing.T) {
 			}
 		})
 	}
-	if used < int(seeds/6) {
+	if used < seeds/6 {
 		t.Errorf("forced removals were used in %d of %d runs", used, seeds)
 	}
 }

@@ -18,11 +18,8 @@ import (
 // Starts, crashes, wipes and cuts come in random order while three founders look for each other. One of them is
 // never wiped, so it votes once and every layout that ever exists must be the same.
 func TestNoOrderOfCrashesWipesAndCutsForksTheFirstEpoch(t *testing.T) {
-	founded, seeds := 0, 40
-	if tier.Race {
-		seeds = 10
-	}
-	for seed := range uint64(seeds) {
+	founded, seeds := 0, tier.Share(80)
+	for seed := range tier.AllSeeds(seeds) {
 		inWorld(t, func(t *testing.T, w *world) {
 			if c := newChaos(w, seed); c.run() {
 				founded++

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -14,7 +15,7 @@ func TestAFixedWindowEnds(t *testing.T) {
 	const ttl, skew = 200, 10
 	runs := max(*seeds/4, 2)
 	windows, carried := 0, 0
-	for seed := range runs {
+	for seed := range tier.AllSeeds(runs) {
 		c := newCluster(seed, Counter, map[string]int{})
 		for i := range primaries {
 			c.nodes[i].skew = c.Int64N(2*skew+1) - skew

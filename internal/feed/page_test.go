@@ -13,6 +13,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
@@ -28,7 +29,7 @@ func (f *follower) wantError(want error, text string) {
 
 // Writes reach the members one by one, members are silent, reads fail, and the follower changes nodes and limits.
 func TestACompletePageHasWhatAMajorityHolds(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range tier.AllSeeds(100) {
 		inWorld(t, func(t *testing.T, w *world) {
 			r, f := rand.New(rand.NewPCG(seed, 1)), w.follower("")
 			check := func() {

@@ -15,6 +15,7 @@ import (
 	"github.com/dgraph-io/badger/v4/pb"
 
 	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // failsSync is asked before a change is checked, and tells whether the sync of the manifest is to fail. nil: none does.
@@ -90,6 +91,7 @@ func fillLevel0(t *testing.T, x *Index, done func() bool) int {
 
 // Every other sync of the manifest fails, also those of the merges that run while the index is closed.
 func TestManifestWhoseSyncsFailAgainAndAgain(t *testing.T) {
+	tier.Heavy(t)
 	dir := t.TempDir()
 	var syncs atomic.Int32
 	failsSync.Store(new(func(f *os.File) bool { return (syncs.Load() > 0 || hasDeletions(f.Name())) && syncs.Add(1)%2 == 1 }))

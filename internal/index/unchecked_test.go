@@ -17,6 +17,8 @@ import (
 
 	"github.com/dgraph-io/badger/v4/table"
 	"golang.org/x/sys/unix"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // bubble runs a story in a bubble whose clock agrees with that of the files.
@@ -100,6 +102,7 @@ func wantAtLeast(t *testing.T, dir string, want int) {
 
 // A merge writes the manifest anew, and fails. A memtable is written to a table: before the index hears of the failure, or afterwards.
 func TestAMemtableIsWrittenAfterARewriteHasFailed(t *testing.T) {
+	tier.Heavy(t)
 	for _, fault := range []string{"sync", "table and read", "table and append"} {
 		for _, when := range []string{"before", "after"} {
 			t.Run(fault+"/"+when, func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -14,7 +15,7 @@ import (
 // repeated through another one, reads of two of them.
 func TestNoValueGoesUnseen(t *testing.T) {
 	for _, lastWriteWins := range []bool{false, true} {
-		for seed := range uint64(20_000) {
+		for seed := range tier.AllSeeds(20_000) {
 			s := newUnseenSchedule(seed, lastWriteWins)
 			for range 3 + s.rnd.IntN(7) {
 				s.step(t)

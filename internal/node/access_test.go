@@ -80,6 +80,7 @@ func TestNobodyIsOpenUnknowingly(t *testing.T) {
 // An operator who adds a node to a closed cluster and forgets --access does not open the data to everybody. While one member is open, nobody has
 // closed the cluster yet.
 func TestANewMemberIsAsClosedAsTheCluster(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	for _, c := range []struct {
 		members []string // their --access

@@ -13,9 +13,11 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/events"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 func TestEventsOfAnIncident(t *testing.T) {
+	tier.Heavy(t)
 	cfgs := settings(t, 3)
 	for i := range cfgs {
 		cfgs[i].N, cfgs[i].Partitions = 2, 16 // one member is a fallback

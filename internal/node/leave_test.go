@@ -13,6 +13,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // running is a node that Run runs, which can be stopped and whose end can be waited for.
@@ -59,7 +60,7 @@ func runs(t *testing.T, cfg ...config.Config) []*running {
 // await waits until the node is ready.
 func (r *running) await(t *testing.T) {
 	t.Helper()
-	poll.Eventually(t, 30*time.Second, r.cfg.Name+" is ready", func() error {
+	poll.Ready(t, 30*time.Second, r.cfg.Name+" is ready", func() error {
 		status, err := statusOf(t, r.url("/readyz"))
 		if err == nil && status != 200 {
 			err = fmt.Errorf("status %d", status)
@@ -169,6 +170,7 @@ func TestLeaveOnStopMustStay(t *testing.T) {
 // While a change is under way, two of three nodes are stopped, and each leaves when it is stopped. Keys have two replicas, so the
 // one that gets its turn last stays a member.
 func TestOfTwoNodesThatStopDuringAChangeOneStays(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	for i := range 2 { // the order differs
 		t.Run(fmt.Sprint(i), func(t *testing.T) {

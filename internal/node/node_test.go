@@ -63,7 +63,7 @@ func start(t *testing.T, c config.Config) *Node {
 func ready(t *testing.T, nodes ...*Node) {
 	t.Helper()
 	for _, n := range nodes {
-		poll.Eventually(t, 30*time.Second, n.cfg.Name+" is ready", func() error {
+		poll.Ready(t, 30*time.Second, n.cfg.Name+" is ready", func() error {
 			if status, _ := do(t, "GET", "http://"+n.Addr().String()+"/readyz", nil); status != 200 {
 				return fmt.Errorf("status %d: %v", status, n.cluster.Ready())
 			}

@@ -109,6 +109,7 @@ func (c *regional) bytesOf(request func(i int)) int {
 func (c *regional) increment(int) { c.send(0, "POST", "/kv/counter/busy?add=1&w=all", "") }
 
 func TestABusyIncrementCostsLittleBetweenRegions(t *testing.T) {
+	tier.Heavy(t)
 	for _, compression := range []string{config.CompressionRegions, config.CompressionOff} {
 		t.Run(compression, func(t *testing.T) {
 			c := startRegional(t, 2, 1, compression)

@@ -31,12 +31,12 @@ var (
 func scenarios() []scenario {
 	all := []scenario{twoOnce, announced, storing, fiveOnce, twoRounds, restarted, refusing, learning, threeOnce, withReader}
 	switch {
-	case tier.Race:
-		return all[:4]
 	case os.Getenv("DUNLIN_EXPLORE") == "long":
 		return append(all,
 			scenario{name: "two proposers, two rounds each", acceptors: 3, slots: []slot{proposes(1, 2), proposes(1, 2)}},
 		)
+	case !tier.Full():
+		return all[:4]
 	}
 	return all
 }

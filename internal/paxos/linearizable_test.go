@@ -40,12 +40,9 @@ func linearizable(history []operation) bool {
 }
 
 func TestChainOfEpochsIsLinearizable(t *testing.T) {
-	seeds := uint64(300)
-	if tier.Race {
-		seeds = 40
-	}
+	seeds := tier.Share(320)
 	var won, lost, found, nothing, unknown, epochs int
-	for seed := range seeds {
+	for seed := range tier.AllSeeds(seeds) {
 		history := newChain(seed, false).run(3, 2)
 		if !linearizable(history) {
 			t.Fatalf("seed %d: not linearizable:\n%s", seed, render(history))
@@ -72,7 +69,7 @@ func TestChainOfEpochsIsLinearizable(t *testing.T) {
 	}
 	t.Logf("%d schedules, %d epochs decided: %d proposals won, %d lost and learnt who won; reads: %d found, %d nothing; %d of unknown outcome",
 		seeds, epochs, won, lost, found, nothing, unknown)
-	if min(won, lost, found, nothing, unknown) == 0 || epochs < int(seeds) {
+	if min(won, lost, found, nothing, unknown) == 0 || epochs < seeds {
 		t.Error("the schedules do not reach what they are for")
 	}
 }

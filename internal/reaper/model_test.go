@@ -208,11 +208,8 @@ func schedules(from, n int, ru rules) (reaped, pruned int64, seed uint64, err er
 }
 
 func TestModelKeepsDeletedKeysDeletedAndWritesWritten(t *testing.T) {
-	n := 5_000
-	if tier.Race {
-		n = 300
-	}
-	reaped, pruned, seed, err := schedules(1, n, rules{})
+	n := tier.Share(5_000)
+	reaped, pruned, seed, err := schedules(1+int(tier.Seed()), n, rules{})
 	if err != nil {
 		w := newWorld(seed, rules{})
 		w.log = t.Logf
@@ -226,6 +223,7 @@ func TestModelKeepsDeletedKeysDeletedAndWritesWritten(t *testing.T) {
 }
 
 func TestModelFindsTheHarmOfEachMissingRule(t *testing.T) {
+	tier.Heavy(t)
 	tier.SkipRace(t, "it plays thousands of schedules")
 	// from is where the search begins: some harm is rare, and to look for it from 1 on takes a minute.
 	for name, c := range map[string]struct {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -202,6 +203,7 @@ func (c *simulated) truth(m *Model, r, w int, t float64) float64 {
 
 // The prediction is off by one percentage point on average and by seven at most.
 func TestPredictionAgainstTheTruth(t *testing.T) {
+	tier.Heavy(t)
 	for _, c := range simulatedClusters() {
 		t.Run(c.name, func(t *testing.T) {
 			c.r = rand.New(rand.NewPCG(1, 2))

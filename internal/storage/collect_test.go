@@ -66,11 +66,12 @@ func TestCollection(t *testing.T) {
 			const keys = 300
 			key := func(i int) replica.Key { return replica.Key{Partition: i % 4, Bucket: "b", Key: fmt.Sprint(i)} }
 			want := make([]string, keys)
-			var mu sync.Mutex // of want
+			rnd := rand.New(rand.NewPCG(tier.Seed(), 0))
+			var mu sync.Mutex // of want and rnd
 			write := func(i int) {
-				value := strings.Repeat(fmt.Sprint(rand.Uint64()), 1+rand.IntN(60))
 				mu.Lock()
 				defer mu.Unlock()
+				value := strings.Repeat(fmt.Sprint(rnd.Uint64()), 1+rnd.IntN(60))
 				put(t, s, key(i), value)
 				want[i] = value
 			}
@@ -193,6 +194,7 @@ func TestLiveBytes(t *testing.T) {
 
 // The journal does not grow without end, whatever is written over and over, and gives back what was dropped.
 func TestJournalStaysSmall(t *testing.T) {
+	tier.Heavy(t)
 	tier.SkipRace(t, "it measures")
 	s, _ := openTest(t, t.TempDir(), Options{Durability: OS, Partitions: 4, MinFree: 1, Statfs: func(string) (uint64, uint64, error) {
 		return 1 << 30, 2 << 30, nil // so 64 MiB of garbage

@@ -244,13 +244,13 @@ func damagedWhileDropping(t *testing.T, h history, d journalDamage) {
 	d.check(t, s, h)
 }
 
-var damageSeeds = flag.Uint64("storage.damages", 1, "how many series of damages TestDamageCostsWhatItHolds does to the journal")
+var damageSeeds = flag.Int("storage.damages", 1, "how many series of damages TestDamageCostsWhatItHolds does to the journal")
 
 // Whatever happens to a part of the journal, and whenever, costs what that part holds, and is not taken for "not found" or an older value.
 func TestDamageCostsWhatItHolds(t *testing.T) {
 	t.Parallel()
 	tier.SkipRace(t, "it measures")
-	for seed := range *damageSeeds {
+	for seed := range tier.AllSeeds(*damageSeeds) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		h := writeHistory(t, rnd)
 		for _, kind := range damageKinds {

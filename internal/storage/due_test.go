@@ -9,6 +9,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/ring"
@@ -120,7 +121,7 @@ func TestCandidatesContinueWhereTheyEnded(t *testing.T) {
 
 // Whatever is written before, behind and between the calls of a pass, later calls find every expired key.
 func TestCandidatesMissNothing(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range tier.AllSeeds(20) {
 		s, r := openMemory(t, Options{Partitions: 2}), rand.New(rand.NewPCG(seed, 1))
 		<-s.forest.built
 		now, expiry := time.Now().Add(time.Minute), map[string]time.Time{}

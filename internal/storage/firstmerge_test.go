@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -37,6 +38,7 @@ func (h *slowMerge) Handle(_ context.Context, r slog.Record) error {
 // A hint is in the tables of a node's first merge, and its deletion in later ones. While that merge takes long, badger merges the later tables
 // with each other. It finds nothing in lower levels, and must keep the deletion all the same: else the hint brings back a key that was reaped.
 func TestADeletionOutlivesASlowFirstMerge(t *testing.T) {
+	tier.Heavy(t)
 	for _, takes := range []time.Duration{0, time.Minute} {
 		t.Run(takes.String(), func(t *testing.T) {
 			untilTried(t, func(t *testing.T) bool { return slowFirstMerge(t, takes) })

@@ -59,7 +59,7 @@ func collectEagerly(t *testing.T, s *Store) (collected bool) {
 // A move writes a record's key and headers again. If they counted as garbage, the collector would never come to rest.
 func TestOnlyGarbageIsCollected(t *testing.T) {
 	t.Parallel()
-	for _, size := range recordSizes[:tier.Seeds(uint64(len(recordSizes)))] {
+	for _, size := range recordSizes[:tier.Share(len(recordSizes))] {
 		t.Run(fmt.Sprintf("key=%d,value=%d", size.key, size.value), func(t *testing.T) {
 			path, opt := t.TempDir(), Options{Durability: OS, Partitions: 4}
 			s, d := openTest(t, path, opt)

@@ -52,10 +52,7 @@ func TestPowerCutKeepsWhatWasAcknowledged(t *testing.T) {
 	path := t.TempDir()
 	acked := make(map[replica.Key]string)
 	synced := make(map[string]int64)
-	rounds := 3
-	if tier.Race {
-		rounds = 1
-	}
+	rounds := tier.Share(3)
 	for round := range rounds {
 		s, d := openTest(t, path, Options{tune: smallMemTables, Partitions: 8})
 		for id, g := range *s.journal.segments.Load() {

@@ -16,9 +16,9 @@ import (
 // bigObject is a peer's object whose values are not all alike.
 func bigObject(node byte, n uint64, size int) vclock.Object {
 	o := peerObject(node, n, "")
-	value := make([]byte, size)
+	value, rnd := make([]byte, size), rand.New(rand.NewPCG(n, uint64(node)))
 	for i := 0; i+8 <= size; i += 8 {
-		be64(value[i:i+8], rand.Uint64())
+		be64(value[i:i+8], rnd.Uint64())
 	}
 	o.Siblings[0].Value = value
 	return o

@@ -12,6 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/dunlindb/dunlin/internal/proof/property"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
@@ -31,7 +32,7 @@ func modelList(all map[replica.Key]ListEntry, r ListRequest) []ListEntry {
 }
 
 func TestListAgainstAModel(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		s, err := Open(nil, Options{InMemory: true})
 		if err != nil {
 			rt.Fatal(err)

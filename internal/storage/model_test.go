@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/dunlindb/dunlin/internal/proof/property"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/ring"
@@ -248,7 +249,7 @@ func (m *reapModel) check(t *rapid.T) {
 
 // Hints, rounds and removal against a model that is a few maps.
 func TestHintsAndRoundsAgainstAModel(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		s, err := Open(nil, Options{InMemory: true, Shards: rapid.IntRange(1, 2).Draw(rt, "shards"), Partitions: 2})
 		if err != nil {
 			rt.Fatal(err)

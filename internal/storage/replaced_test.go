@@ -9,10 +9,12 @@ import (
 
 	"github.com/dunlindb/dunlin/vclock"
 	"pgregory.net/rapid"
+
+	"github.com/dunlindb/dunlin/internal/proof/property"
 )
 
 func TestReplacedPlaces(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		// Places as they are in a segment: one payload ends before the next begins.
 		var places []uint32
 		at := uint32(segmentHeader + frameHeader + changeHeader)

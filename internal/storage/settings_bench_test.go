@@ -117,7 +117,7 @@ func TestSettingsSeries(t *testing.T) {
 	name, out := os.Getenv("DUNLIN_SETTINGS"), os.Getenv("DUNLIN_SETTINGS_OUT")
 	i := slices.IndexFunc(settings, func(s setting) bool { return s.name == name })
 	if i < 0 || out == "" {
-		t.Skip("only for BenchmarkSettings")
+		return // no test of its own
 	}
 	o := Options{Partitions: 1024, Logger: slog.New(slog.DiscardHandler), tune: settings[i].tune}
 	if *settingsOS {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/dunlindb/dunlin/internal/proof/property"
 )
 
 type named uint16
@@ -61,7 +63,7 @@ func drawn(t *rapid.T) (s sample) {
 
 // Marshal writes what Encoder writes, and Unmarshal reads it.
 func TestMarshalIsTheSameFormat(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s := drawn(t)
 		e := NewEncoder()
 		defer e.Free()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -15,7 +16,7 @@ func always() bool { return true }
 func TestNoOrderOfReportsSkipsAStep(t *testing.T) {
 	start := leaving(t)
 	ids := start.WaitedFor()
-	for seed := range uint64(200) {
+	for seed := range tier.AllSeeds(200) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		states, sent := map[ring.NodeID]State{}, []State{start}
 		for _, n := range ids {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // keyOwned finds a key of the bucket of which every one of in, and none of out, is a primary.
@@ -60,7 +61,7 @@ func alive(t *testing.T, p *process) (names []string, err error) {
 func judged(t *testing.T, nodes []*process, names ...string) {
 	t.Helper()
 	for _, p := range nodes {
-		poll.Eventually(t, 60*time.Second, fmt.Sprintf("%s sees %v alive", p.name, names), func() error {
+		poll.Ready(t, 60*time.Second, fmt.Sprintf("%s sees %v alive", p.name, names), func() error {
 			got, err := alive(t, p)
 			if err == nil && !slices.Equal(got, names) {
 				err = fmt.Errorf("%v", got)
@@ -76,7 +77,7 @@ func freeze(t *testing.T, p *process) {
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	poll.Eventually(t, 10*time.Second, p.name+" stands still", func() error {
+	poll.Ready(t, 10*time.Second, p.name+" stands still", func() error {
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.PID()))
 		for _, file := range threads {
 			b, err := os.ReadFile(file)
@@ -97,12 +98,13 @@ func soon(t *testing.T, what string, f func()) {
 	start := time.Now()
 	f()
 	if took := time.Since(start); took > 3*time.Second {
-		t.Errorf("%s took %v", what, took)
+		poll.TimedOut(t, "%s took %v", what, took)
 	}
 }
 
 // TestContractWithNodesDown freezes one node of five and kills another.
 func TestContractWithNodesDown(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	f := running(t, 5)
 	up, frozen, dead := f.nodes[:3], f.nodes[3], f.nodes[4]

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // answer is all of an HTTP answer.
@@ -132,6 +133,7 @@ func running(t *testing.T, n int) *flock {
 // TestContract checks what the HTTP interface promises through every node of a cluster of five, in which three nodes
 // own a key and two only forward.
 func TestContract(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	f := running(t, 5)
 	for name, check := range map[string]func(*testing.T, *flock){

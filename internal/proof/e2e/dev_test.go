@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // dev is a running "dunlin dev".
@@ -39,7 +40,7 @@ func startDev(t *testing.T, dir string, base int, args ...string) *dev {
 	}
 	go func() { d.done <- d.cmd.Wait() }()
 	t.Cleanup(func() { _ = d.cmd.Process.Signal(syscall.SIGTERM) })
-	poll.Eventually(t, 60*time.Second, "dev says how to stop", func() error {
+	poll.Ready(t, 60*time.Second, "dev says how to stop", func() error {
 		select {
 		case err := <-d.done:
 			t.Fatalf("dev ended: %v\n%s", err, d.stdout.String())
@@ -64,7 +65,7 @@ func (d *dev) interrupt() {
 			d.t.Fatalf("dev after Ctrl-C: %v\n%s", err, d.stdout.String())
 		}
 	case <-time.After(40 * time.Second):
-		d.t.Fatalf("dev does not stop\n%s", d.stdout.String())
+		poll.TimedOut(d.t, "dev does not stop\n%s", d.stdout.String())
 	}
 }
 
@@ -90,6 +91,7 @@ func freeBase(t *testing.T) int {
 // TestDevTour starts a cluster with one command, pastes the curl lines that it prints, kills a node and brings it back
 // from dev's terminal, stops with Ctrl-C and goes on with the data.
 func TestDevTour(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	need(t, "curl", installed("curl"))
 	dir, base := filepath.Join(t.TempDir(), "cluster"), freeBase(t)

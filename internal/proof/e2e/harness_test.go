@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -131,15 +132,20 @@ func freePorts(t *testing.T, n int) []int {
 	return out
 }
 
-// close ends every process and, if the test failed, shows the end of their logs.
+var crash = regexp.MustCompile(`(?m)^(panic: |fatal error: |WARNING: DATA RACE)`)
+
+// close ends every process and, unless the test passed, shows the end of their logs.
 func (f *flock) close() {
 	for _, p := range f.nodes {
 		if p.Process != nil {
 			f.signal(p, syscall.SIGKILL)
 		}
 	}
-	if f.t.Failed() {
-		b, _ := os.ReadFile(f.log.Name())
+	b, _ := os.ReadFile(f.log.Name())
+	if at := crash.FindIndex(b); at != nil { // to the test, a crash may look like a timeout
+		f.t.Errorf("a node crashed:\n%.4000s", b[at[0]:])
+	}
+	if f.t.Failed() || f.t.Skipped() {
 		f.t.Logf("the end of the nodes' logs:\n%s", b[max(0, len(b)-8000):])
 	}
 	_ = f.log.Close()
@@ -177,7 +183,7 @@ func (f *flock) signal(p *process, s syscall.Signal) {
 func (f *flock) ready(nodes ...*process) {
 	f.t.Helper()
 	for _, p := range nodes {
-		poll.Eventually(f.t, 60*time.Second, p.name+" is ready", func() error {
+		poll.Ready(f.t, 60*time.Second, p.name+" is ready", func() error {
 			status, body, err := try(f.t.Context(), "GET", p.url("/readyz"), "")
 			if err == nil && status != 200 {
 				err = errors.New(body)

@@ -14,11 +14,13 @@ import (
 
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // With the files of dunlin cert, nodes serve HTTPS to curl, to the commands and to the Go client. Another dunlin cert renews the
 // certificate while clients go on.
 func TestHTTPS(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	need(t, "curl", installed("curl"))
 	dir := filepath.Join(t.TempDir(), "keys")

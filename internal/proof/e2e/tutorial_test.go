@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // The first pages of the manual, in the order in which they are read.
@@ -40,6 +41,7 @@ const patience = 20 * time.Second
 //     the headers that the text leaves out.
 //   - A command that changes nothing is repeated until it answers as in the text.
 func TestTutorial(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	need(t, "curl", installed("curl"))
 	r := &reader{t: t, dir: t.TempDir(), base: freeBlock(t)}

@@ -75,7 +75,7 @@ func newSettledCounter(t *testing.T, nodes []*process) *settledCounter {
 // setEverywhere sets properties of a bucket when all nodes know each other, and waits until all have confirmed them.
 func setEverywhere(t *testing.T, nodes []*process, bucket, properties string) {
 	t.Helper()
-	poll.Eventually(t, time.Minute, "the nodes know each other", func() error { return allAlive(t, nodes) })
+	poll.Ready(t, time.Minute, "the nodes know each other", func() error { return allAlive(t, nodes) })
 	poll.Eventually(t, time.Minute, "all nodes know the properties of "+bucket, func() error {
 		if a := send(t, "PUT", nodes[0].url("/buckets/"+bucket), properties); a.status != 200 {
 			return errors.New(a.body)

@@ -72,7 +72,7 @@ func withinListing(t *testing.T, p *process, keys map[string]string) *feedReader
 	t.Helper()
 	r := &feedReader{name: "the cursor within a listing", due: keys}
 	var page feedPage
-	poll.Eventually(t, time.Minute, "all members answer for the feed", func() bool {
+	poll.Ready(t, time.Minute, "all members answer for the feed", func() bool {
 		r.cursor = ""
 		page = r.next(t, p, 2)
 		return len(page.Missing) == 0

@@ -266,7 +266,7 @@ func (u *upgrade) restart(p *process, program string) {
 	p.program = program
 	u.start(p)
 	u.ready(p)
-	poll.Eventually(u.t, time.Minute, "all nodes know that "+p.name+" is back", func() error { return allAlive(u.t, u.nodes) })
+	poll.Ready(u.t, time.Minute, "all nodes know that "+p.name+" is back", func() error { return allAlive(u.t, u.nodes) })
 	u.admit(p)
 	u.work(p.name + " is back")
 	if u.regular != nil {

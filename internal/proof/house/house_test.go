@@ -22,6 +22,7 @@ var floors = map[string]int{
 	"internal/proof/checker":    0, // pure: judges histories
 	"internal/proof/dircopy":    0, // copies directories, whoever wrote them
 	"internal/proof/tier":       0, // which tests are wanted
+	"internal/proof/property":   1, // seeds rapid
 	"internal/proof/poll":       0, // how tests wait
 	"internal/proof/gossipnet":  0, // a network in memory
 	"internal/certs":            0, // certificates and their files

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/dunlindb/dunlin/internal/proof/property"
 )
 
 // Ranks have the shares that the definition says: 1/(r+1)^theta over their sum.
@@ -48,7 +50,7 @@ func TestZetaOfManyIsTheSum(t *testing.T) {
 }
 
 func TestZipfStaysInRange(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 5000).Draw(t, "n")
 		z := newZipf(n, rapid.Float64Range(0.01, 0.999).Draw(t, "theta"))
 		for _, u := range []float64{0, rapid.Float64Range(0, 1).Draw(t, "u"), math.Nextafter(1, 0)} {

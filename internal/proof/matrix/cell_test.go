@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 // row is one use of a command.
@@ -159,7 +161,7 @@ func (p *process) wait(excuses ...excuse) bool {
 	select {
 	case <-p.done:
 	case <-ctx.Done():
-		p.x.Fatalf("the command hangs: it has not ended after %v", *patience)
+		poll.TimedOut(p.x, "the command hangs: it has not ended after %v", *patience)
 	}
 	if p.cmd.ProcessState.Success() {
 		return true

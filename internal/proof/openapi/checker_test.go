@@ -34,7 +34,7 @@ func init() {
 // loadDocument returns the document of a node, which must be valid, with its examples.
 func loadDocument(t *testing.T, node string) (doc *openapi3.T) {
 	var text []byte
-	poll.Eventually(t, patience, "the document is served", func() error {
+	poll.Ready(t, patience, "the document is served", func() error {
 		res, err := http.Get(node + "/openapi.json")
 		if err != nil {
 			return err

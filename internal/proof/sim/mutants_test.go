@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"go/parser"
 	"go/token"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path"
@@ -16,6 +17,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // root is the module's directory.
@@ -24,7 +27,9 @@ const root = "../../.."
 // planted is what the code asks whether a bug is on. A file with it is added to every package that gets bugs.
 const planted = `package %s
 
-import "os"
+import (
+	"os"
+)
 
 var mutantOn = os.Getenv("DUNLIN_MUTANT")
 
@@ -93,13 +98,16 @@ func TestMutantsFit(t *testing.T) {
 
 // TestMutants plants one bug at a time and prints a table of which the simulator finds, as what, after how many schedules,
 // by which seed, in how much simulated time. It takes long: DUNLIN_MUTANTS is all, tested for those that a test must find, or a
-// pattern for their names; none is one.
+// pattern for their names; none is one. A duration in its place chooses mutants at random, and begins none after that time.
 func TestMutants(t *testing.T) {
-	pattern := os.Getenv("DUNLIN_MUTANTS")
-	if pattern == "" {
-		return
-	}
+	pattern := tier.Search(t, "DUNLIN_MUTANTS")
 	choice := slices.Concat([]mutant{none}, mutants, regionMutants, feedMutants, tested.mutants())
+	length, err := time.ParseDuration(pattern)
+	timed, end := err == nil, time.Now().Add(length)
+	if timed {
+		pattern, choice = ".", choice[1:] // none alone would take minutes
+		rand.Shuffle(len(choice), func(i, j int) { choice[i], choice[j] = choice[j], choice[i] })
+	}
 	switch pattern {
 	case "all":
 		pattern = "."
@@ -126,6 +134,10 @@ func TestMutants(t *testing.T) {
 	free := make(chan struct{}, runtime.GOMAXPROCS(0))
 	for i, m := range hunted {
 		free <- struct{}{}
+		if timed && i > 0 && time.Now().After(end) {
+			hunted = hunted[:i]
+			break
+		}
 		all.Go(func() {
 			begin := time.Now()
 			if test := tested.of(m); test != "" {

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // lagWitness writes in New York, and compares the lag that New York reports with what far primaries hold.
@@ -99,6 +101,7 @@ func (l *lagWitness) lacking(region string, key int) (lacking []string) {
 // At random moments among cuts and crashes, far primaries hold every local write that is older than the reported lag.
 // DUNLIN_SEED and DUNLIN_SCHEDULES choose other seeds, and more.
 func TestTheLagIsTrue(t *testing.T) {
+	tier.Heavy(t)
 	first := number(t, "DUNLIN_SEED", 1)
 	for seed := first; seed < first+number(t, "DUNLIN_SCHEDULES", 2); seed++ {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { withRegions(t, seed, 3+int(seed%2), witnessLag) })

@@ -176,6 +176,7 @@ func (w *world) crashAll(ms ...*member) {
 }
 
 func TestLocalRequestsWaitForNoOtherRegion(t *testing.T) {
+	tier.Heavy(t)
 	withRegions(t, 1, 4, func(t *testing.T, w *world) {
 		r := newResident(t, w)
 		r.work("all is well", 4*time.Second)
@@ -190,6 +191,7 @@ func TestLocalRequestsWaitForNoOtherRegion(t *testing.T) {
 
 // Far nodes declare near ones dead during a cut. With one near node really down, such a rumour must not cost the quorum.
 func TestLocalRequestsWithANearNodeDown(t *testing.T) {
+	tier.Heavy(t)
 	withRegions(t, 2, 4, func(t *testing.T, w *world) {
 		r := newResident(t, w)
 		w.breach(w.in(nyc)[3].crash(false))
@@ -246,5 +248,6 @@ func (w *world) getJSON(m *member, path string, into any) error {
 
 // TestRegionSchedules is TestSchedules for those with regions. It runs only if DUNLIN_SCHEDULES is set.
 func TestRegionSchedules(t *testing.T) {
+	tier.Search(t, "DUNLIN_SCHEDULES")
 	runSchedules(t, func(p Plan) bool { return len(p.Regions) > 0 })
 }

@@ -162,10 +162,10 @@ func number(t *testing.T, name string, usual uint64) uint64 {
 	return n
 }
 
-// TestSchedules runs a batch of new schedules: DUNLIN_SCHEDULES of them, from the seed DUNLIN_SEED on, or from one that
-// it prints.
+// TestSchedules runs DUNLIN_SCHEDULES schedules, from the seed DUNLIN_SEED or 1 on.
 func TestSchedules(t *testing.T) {
-	n, first := number(t, "DUNLIN_SCHEDULES", 4), number(t, "DUNLIN_SEED", rand.Uint64()>>16)
+	tier.Heavy(t)
+	n, first := number(t, "DUNLIN_SCHEDULES", 4), number(t, "DUNLIN_SEED", 1)
 	if tier.Race {
 		n = min(n, 2)
 	}
@@ -195,6 +195,7 @@ func runSchedules(t *testing.T, suits func(Plan) bool) {
 // TestRegressions runs every seed that has once found a bug, from testdata/seeds.txt. A seed does not repeat the
 // interleaving, so each runs DUNLIN_REPEAT times. Without that variable, only the latest two run: all of them take a minute.
 func TestRegressions(t *testing.T) {
+	tier.Heavy(t)
 	f, err := os.Open("testdata/seeds.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -225,10 +226,7 @@ func TestRegressions(t *testing.T) {
 
 // TestForever runs new schedules for DUNLIN_SIM, such as 10m or forever, and tells every now and then what was done.
 func TestForever(t *testing.T) {
-	s := os.Getenv("DUNLIN_SIM")
-	if s == "" {
-		return
-	}
+	s := tier.Search(t, "DUNLIN_SIM")
 	length := time.Duration(math.MaxInt64)
 	if s != "forever" {
 		var err error

@@ -84,5 +84,6 @@ func TestLocksLeaveNothingBehind(t *testing.T) {
 
 // TestStrongSchedules is TestSchedules for those with strong keys. It runs only if DUNLIN_SCHEDULES is set.
 func TestStrongSchedules(t *testing.T) {
+	tier.Search(t, "DUNLIN_SCHEDULES")
 	runSchedules(t, func(p Plan) bool { return p.Strong })
 }

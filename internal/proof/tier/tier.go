@@ -1,5 +1,5 @@
 // Package tier lets a test of any package ask which tiers of tests are wanted. DUNLIN_REQUIRE names them, and CONTRIBUTING.md
-// lists its values.
+// lists its values. The package also gives randomized tests their seeds.
 package tier
 
 import (
@@ -14,11 +14,11 @@ func Required(what string) bool {
 	return slices.Contains(strings.Split(os.Getenv("DUNLIN_REQUIRE"), ","), what)
 }
 
-// Heavy skips a test that takes long, unless heavy tests are required. .ci/heavy.awk finds such tests by the message.
+// Heavy skips a test that takes long, unless heavy tests are required.
 func Heavy(t testing.TB) {
 	t.Helper()
 	if !Required("heavy") {
-		t.Skip("a heavy test: set DUNLIN_REQUIRE=heavy, as .ci/run does")
+		t.Skip("a heavy test: set DUNLIN_REQUIRE=heavy, as .ci/run release does")
 	}
 }
 
@@ -30,10 +30,12 @@ func SkipRace(t testing.TB, why string) {
 	}
 }
 
-// Seeds returns how many of n seeds a randomized test tries: all, or an eighth under the race detector, which is ten times as slow.
-func Seeds(n uint64) uint64 {
-	if Race {
-		return max(n/8, 1)
+// Search skips a test that only .ci/run search runs, unless the environment variable is set. It returns the variable's value.
+func Search(t testing.TB, variable string) string {
+	t.Helper()
+	value := os.Getenv(variable)
+	if value == "" {
+		t.Skipf("a search: set %s, as .ci/run search does", variable)
 	}
-	return n
+	return value
 }

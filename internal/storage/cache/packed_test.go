@@ -6,6 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/dunlindb/dunlin/internal/proof/property"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
@@ -53,7 +54,7 @@ func drawMemory(t *rapid.T) (o, outline vclock.Object) {
 
 func TestPackedRecordsAreWhatTheyWere(t *testing.T) {
 	n := newNumbering()
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		o, want := drawMemory(t)
 		r := vclock.Record{Object: o}
 		switch own := rapid.IntRange(0, 2).Draw(t, "own"); {
@@ -122,7 +123,7 @@ func TestTheOutlineIsEnough(t *testing.T) {
 	limits := vclock.DefaultLimits(1 << 20)
 	limits.Siblings, limits.Clock = 3, 5
 	enough := 0
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		o, outline := drawMemory(t)
 		same := func(whole, byOutline vclock.Object, err1, err2 error) {
 			if err2 != nil || KeepsAny(byOutline, outline) {
