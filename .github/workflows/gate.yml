@@ -1,0 +1,13 @@
+name: gate
+on:
+  pull_request:
+  push:
+    branches: [main]
+permissions:
+  contents: read
+jobs:
+  gate:
+    uses: ./.github/workflows/run.yml
+    with:
+      arguments: gate
+      minutes: 40
