@@ -169,6 +169,8 @@ func (c *client) step() {
 			// if R replicas answer, so the retry is strict. A context names four; one may have begun before this request.
 			if c.keyedWrites(l.key)-l.keyed >= 3 && !strings.Contains(l.path, "sloppy=false") {
 				l.path += "&sloppy=false"
+				// If the first attempt was sloppy, all R replicas may lack the note, and the retry is then a new write.
+				// The story sim/testdata/cases/retry_short_context.txt reproduces that.
 				l.mayMiss = !l.of.Strict
 			}
 			c.again(l)
@@ -359,7 +361,9 @@ func (c *client) again(l late) {
 	q, o := l.request, *l.of
 	o.Again, o.Start, o.Answer, o.Primaries = true, c.Since(), "", 0
 	a, err := c.send(q, &o)
-	if l.mayMiss || c.opt.LWW != "" && o.Bucket == c.opt.LWW {
+	// A recognised retry needs no excuse. The header proves nothing after forwarding, because an earlier forward may have written.
+	recognised := a.header.Get("Dunlin-Repeated") != "" && a.header.Get("Dunlin-Node") == o.Node
+	if l.mayMiss && !recognised || c.opt.LWW != "" && o.Bucket == c.opt.LWW {
 		o.Outcome, o.End = a.outcome(err), c.Since()
 		c.history.Record(&o)
 	}
