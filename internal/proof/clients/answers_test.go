@@ -320,7 +320,7 @@ func cancelling(r *run) {
 			return nil
 		})
 	}
-	if time.Since(began) > prompt {
+	if time.Since(began) > beforePollEnds {
 		r.Errorf("the connections have stayed for %s", time.Since(began))
 	}
 }

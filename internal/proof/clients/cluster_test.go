@@ -193,7 +193,7 @@ func (r *run) gates(nodes []string) (urls []string, open func()) {
 func await(t *testing.T, what string, try func(context.Context) error) {
 	t.Helper()
 	poll.Eventually(t, patience, what, func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), prompt)
+		ctx, cancel := context.WithTimeout(t.Context(), beforePollEnds)
 		defer cancel()
 		return try(ctx)
 	})

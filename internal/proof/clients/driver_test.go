@@ -177,7 +177,7 @@ func startDriver(t *testing.T, name string, cmd *exec.Cmd) *driver {
 		_ = d.stdin.Close() // it may have ended
 		select {
 		case <-d.ended:
-		case <-time.After(prompt):
+		case <-time.After(beforePollEnds):
 			t.Errorf("the driver %s does not end: a thread, task or timer is left", name)
 			_ = cmd.Process.Kill()
 			<-d.ended
@@ -302,9 +302,9 @@ func (r *running) quiet(d time.Duration) {
 func (r *running) cancel() {
 	r.user.t.Helper()
 	r.user.must(order{Op: "cancel", Target: r.order.ID})
-	line := r.next(prompt)
+	line := r.next(beforePollEnds)
 	for line.Event {
-		line = r.next(prompt)
+		line = r.next(beforePollEnds)
 	}
 	if line.Error != nil && line.Error.Kind != "cancelled" {
 		r.user.t.Errorf("%s of %q after cancel: %+v", r.order.Op, r.order.Key, line.Error)
@@ -316,7 +316,13 @@ func (u *user) try(o order) reply { return u.start(o).next(patience) }
 
 func (u *user) must(o order) reply {
 	u.t.Helper()
-	r := u.try(o)
+	return u.mustWithin(patience, o)
+}
+
+// mustWithin runs an order that must succeed in time. The client does not learn the limit, because a deadline shortens its attempts.
+func (u *user) mustWithin(limit time.Duration, o order) reply {
+	u.t.Helper()
+	r := u.start(o).next(limit)
 	if r.Error != nil {
 		u.t.Fatalf("%s: %s of %s/%q: %+v", u.driver.name, o.Op, o.Bucket, o.Key, r.Error)
 	}

@@ -22,9 +22,10 @@ var (
 const (
 	// patience separates a step that ends from one that hangs.
 	patience = 90 * time.Second
-	// prompt separates a client that leaves a faulty node, which takes a few seconds, from one that waits for a long poll of 30 s,
-	// or for its deadline.
-	prompt = 25 * time.Second
+	// promised is the time that a call may lose when a node fails, according to docs/clients.md.
+	promised = 8 * time.Second
+	// beforePollEnds limits steps for which the manual promises no time. It exposes a step that waits for a long poll of 30 s.
+	beforePollEnds = 25 * time.Second
 )
 
 // goDriverVariable makes the test program the driver of the Go client.

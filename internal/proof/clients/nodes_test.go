@@ -37,10 +37,9 @@ func startAt(first string) func(*run) {
 			{Op: "patch", Bucket: "document", Key: key, JSON: `{"a":1}`},
 			{Op: "batch", Ops: []order{get("counter", key), add("counter", key, 1)}}, // which cannot be repeated
 		} {
-			o.TimeoutMS = int(prompt.Milliseconds())
-			fresh().must(o)
+			fresh().mustWithin(promised, o)
 		}
-		fresh().follow(lock(r.key("lock"), lockTTL)).event(prompt)
+		fresh().follow(lock(r.key("lock"), lockTTL)).event(promised)
 		u := r.open(r.urls[2])
 		for bucket, want := range map[string]string{"plain": "a\nb", "counter": "2", "strong": "1", "set": `["x"]`, "document": `{"a":1}`} {
 			u.expect(bucket, key, want)
@@ -68,7 +67,7 @@ func whileANodeFails(first string) []scenario {
 			watch.quiet(settle)
 			fault()
 			r.store(r.T, "plain", key, "new")
-			if got := watch.event(prompt).text(); got != "new" {
+			if got := watch.event(promised).text(); got != "new" {
 				r.Fatalf("the watch reports %q", got)
 			}
 			watch.quiet(settle)
@@ -82,10 +81,10 @@ func whileANodeFails(first string) []scenario {
 			time.Sleep(settle)
 			fault()
 			r.store(r.T, "feed", fresh, "b")
-			feed.awaitState(fresh, "b", prompt)
+			feed.awaitState(fresh, "b", promised)
 			_, err := r.witness.Bucket("feed").Delete(r.Context(), string(old), client.Write{})
 			must(r.T, err)
-			feed.awaitState(old, "absent", prompt)
+			feed.awaitState(old, "absent", promised)
 		}},
 		{"waiter", func(r *run) {
 			u, fault := pinned(r)
@@ -98,7 +97,7 @@ func whileANodeFails(first string) []scenario {
 			}
 			fault()
 			await(r.T, "the witness releases the lock", held.Unlock)
-			if fence := waiter.event(prompt).Fence; fence <= held.Fence() {
+			if fence := waiter.event(promised).Fence; fence <= held.Fence() {
 				r.Errorf("the fence is %d after %d", fence, held.Fence())
 			}
 		}},
@@ -135,9 +134,10 @@ func (u *user) lockBehindGates(key []byte, limit time.Duration) (*running, reply
 	}
 }
 
-// underLoad writes before the fault, and for longer than the nodes need to notice it.
+// underLoad writes before the fault, and for longer than the nodes need to notice it. Each writer may lose time only once.
 func underLoad(r *run, u *user) {
 	const lasting, pace = 10 * time.Second, 300 * time.Millisecond
+	const leaving = 2 * time.Second // a client leaves a silent node after a quiet second and a probe
 	var writers sync.WaitGroup
 	var over atomic.Bool
 	key := r.key("k")
@@ -153,13 +153,21 @@ func underLoad(r *run, u *user) {
 	}
 	for bucket, write := range writes {
 		writers.Go(func() {
+			var delays []time.Duration
 			for n := 2; !over.Load(); n++ {
-				if line := u.start(write(n)).next(prompt); line.Error != nil {
+				began := time.Now()
+				if line := u.start(write(n)).next(promised); line.Error != nil {
 					r.Errorf("write %d to %s: %+v", n, bucket, line.Error)
 					return
 				}
+				if took := time.Since(began); took >= leaving {
+					delays = append(delays, took)
+				}
 				counts.Store(bucket, n)
 				time.Sleep(pace)
+			}
+			if len(delays) > 1 {
+				r.Errorf("writes to %s have lost time more than once: %v", bucket, delays)
 			}
 		})
 	}
@@ -199,7 +207,7 @@ func abandonedWrites(t *testing.T, c *cluster) {
 		})
 		u := r.open(append([]string{first.url}, others.urls()...)...)
 		r.fault()
-		u.must(o)
+		u.mustWithin(promised, o)
 		await(r.T, "the client has closed the abandoned connection", first.idle)
 		for range later {
 			_, err := r.witness.Batch(r.Context(), []client.Op{again(string(o.Key))}, client.Batch{Write: client.Write{Replace: true}})
