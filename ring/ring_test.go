@@ -190,6 +190,7 @@ func TestMovedCountsSlots(t *testing.T) {
 
 // At the largest Q and many members a walk is cut, and never below the primaries.
 func TestWalkIsBounded(t *testing.T) {
+	tier.Heavy(t)
 	tier.SkipRace(t, "it builds a large ring")
 	l := families[0].layout(80, 1)
 	l.Partitions = MaxPartitions

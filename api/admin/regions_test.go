@@ -8,6 +8,7 @@ import (
 	"github.com/dunlindb/dunlin/api"
 	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/api/apitest"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 func (w *world) wantText(status int, method, target, body, text string) {
@@ -18,6 +19,7 @@ func (w *world) wantText(status int, method, target, body, text string) {
 }
 
 func TestPropertiesInRegions(t *testing.T) {
+	tier.Heavy(t)
 	w := newWorld(t, api.Options{})
 	w.wantText(200, "GET", "/buckets/b", "", `"r":"quorum","w":"quorum"`)
 	w.Cluster.Current = apitest.InRegions(t, 3, 3, 3)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/proof/testnode"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 func TestETagsAsPeoplePasteThem(t *testing.T) {
@@ -67,6 +68,7 @@ func (s kvShell) etag(args ...string) string {
 }
 
 func TestConditions(t *testing.T) {
+	tier.Heavy(t)
 	node := testnode.Start(t, func(c *config.Config) { c.Durability = config.DurabilityFsync }).Endpoints()[0]
 	kvShell{t, node}.want(0, "", "bucket", "set", "bank", "consistency=strong")
 

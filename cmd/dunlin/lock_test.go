@@ -20,6 +20,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/testnode"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
 // lockTest runs dunlin lock as processes against a real node. internal/supervise tests signals and terminals.
@@ -70,6 +71,7 @@ func (t lockTest) isFree(key string) {
 }
 
 func TestLockCommand(t *testing.T) {
+	tier.Heavy(t)
 	c := testnode.Start(t, func(c *config.Config) { c.Durability = config.DurabilityFsync })
 	url := c.Endpoints()[0]
 	req, _ := http.NewRequest(http.MethodPut, url+"/buckets/locks?timeout=60s", strings.NewReader(`{"consistency":"strong"}`))

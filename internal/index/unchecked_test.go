@@ -173,6 +173,7 @@ func failedRewrite(t *testing.T, fault string, before bool) {
 
 // While the index is closed, a merge cannot write its only table, and the check cannot read the manifest. Another merge has waited for its turn.
 func TestAMergeDoesNotHideAnUncheckedOneWhileTheIndexIsClosed(t *testing.T) {
+	tier.Heavy(t)
 	tried := false
 	for i := 0; i < 100 && !tried; i++ { // only compactor 0 merges within level 0, and badger draws who begins
 		bubble(t, func(t *testing.T) { tried = hiddenMerge(t) })

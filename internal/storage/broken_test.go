@@ -17,6 +17,7 @@ import (
 // When badger itself can no longer write, here because it cannot make files, the store refuses writes, goes on to read,
 // and can be closed. A later start has all that was acknowledged.
 func TestDiskThatMakesNoFiles(t *testing.T) {
+	tier.Heavy(t)
 	tier.SkipRace(t, "it writes thousands of values, one after another")
 	path := t.TempDir()
 	s, d := openTest(t, path, Options{tune: smallMemTables})

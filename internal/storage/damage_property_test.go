@@ -248,6 +248,7 @@ var damageSeeds = flag.Int("storage.damages", 1, "how many series of damages Tes
 
 // Whatever happens to a part of the journal, and whenever, costs what that part holds, and is not taken for "not found" or an older value.
 func TestDamageCostsWhatItHolds(t *testing.T) {
+	tier.Heavy(t)
 	t.Parallel()
 	tier.SkipRace(t, "it measures")
 	for seed := range tier.AllSeeds(*damageSeeds) {

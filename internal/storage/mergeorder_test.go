@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -27,6 +28,7 @@ func (h onLine) Handle(_ context.Context, r slog.Record) error { h.call(r.Messag
 // the two is a table with nothing but what Flush fills memtables with. badger brings tables down only as far as they overlap, and must not drop the
 // deletion while the hint stays behind.
 func TestADeletionDoesNotOvertakeItsValueAfterARestart(t *testing.T) {
+	tier.Heavy(t)
 	for name, full := range map[string]bool{"flush of a memtable with room": false, "flush of a full memtable": true} {
 		t.Run(name, func(t *testing.T) {
 			untilTried(t, func(t *testing.T) bool { return overtake(t, full) })

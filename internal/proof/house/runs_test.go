@@ -33,7 +33,6 @@ var skipping = []string{
 	"internal/proof/clients/main_test.go",       // DUNLIN_REQUIRE
 	"internal/proof/e2e/harness_test.go",        // DUNLIN_REQUIRE
 	"internal/proof/e2e/torture_test.go",        // Linux
-	"internal/proof/sim/case_test.go",           // no race detector
 	"internal/storage/dir_test.go",              // a user who is not root
 	"internal/supervise/terminal_linux_test.go", // bash
 	"packaging/kubernetes/story_test.go",        // DUNLIN_REQUIRE

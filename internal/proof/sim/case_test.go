@@ -21,7 +21,7 @@ import (
 
 // Each file in testdata/cases tells one story of a cluster, with what must be seen at each step. It speaks of the nodes
 // by their role for the key: p1, p2, p3 are its primaries, f1 and f2 the fallbacks. go test ./internal/proof/sim -run
-// TestCases -rewrite writes what is seen into the files.
+// TestCases -rewrite writes what is seen into the files. A story with a long wait is heavy.
 func TestCases(t *testing.T) {
 	hour := regexp.MustCompile(`(?m)^wait (\d{2,}m|\d+h)$`)
 	datadriven.Walk(t, "testdata/cases", func(t *testing.T, path string) {
@@ -29,8 +29,9 @@ func TestCases(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if tier.Race && hour.Match(text) {
-			t.Skip("the race detector learns nothing from long waits")
+		if hour.Match(text) {
+			tier.Heavy(t)
+			tier.SkipRace(t, "it learns nothing from long waits")
 		}
 		synctest.Test(t, func(t *testing.T) {
 			s := &story{tokens: map[string]string{}}
