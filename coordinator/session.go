@@ -68,7 +68,7 @@ func (s *getShell) ensureSession(ctx context.Context, req *GetRequest) (lacking 
 	switch {
 	case !lacking:
 		return false, nil
-	case req.AllowSessionGaps && !refused:
+	case (req.AllowSessionGaps || req.Anyway) && !refused:
 		return true, nil
 	case err == nil && (!mayAnswerDegraded() || refused):
 		err = s.fail(peer.CauseUnavailable, "no replica that answers knows a write that this session has seen")
