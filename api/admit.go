@@ -14,7 +14,7 @@ import (
 
 // admit refuses what the client may not do and what this node cannot do now. Any other request waits for its turn and is done.
 func (a *api) admit(rt *route, w *recorder, r *http.Request) *web.Problem {
-	if p := a.checkOrigin(r); p != nil {
+	if p := a.checkOrigin(rt, r); p != nil {
 		return p
 	}
 	if p := a.permit(rt, w, r); p != nil {

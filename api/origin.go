@@ -11,8 +11,8 @@ import (
 // checkOrigin refuses what a page of another site asks for through its visitor's browser: changes, and, where
 // Options.LoopbackHosts is set, everything that is sent to a name that the node does not trust. Such a name may belong to the
 // page, whose owner can let it point here (DNS rebinding).
-func (a *api) checkOrigin(r *http.Request) *web.Problem {
-	if !a.answersHost(r) {
+func (a *api) checkOrigin(rt *route, r *http.Request) *web.Problem {
+	if !rt.anyHost && !a.answersHost(r) {
 		return web.NewProblem(http.StatusForbidden, "host", fmt.Sprintf("this node does not answer requests to the name %q; "+
 			"use localhost or 127.0.0.1, or restart the nodes with that name in --trusted-hosts (with Compose: DUNLIN_TRUSTED_HOSTS)",
 			web.Shorten(r.Host)))

@@ -51,7 +51,7 @@ func TestOnlyLoopbackHosts(t *testing.T) {
 			"127.0.0.1:8001": true, "localhost:8001": true, "LocalHost": true, "app.localhost:80": true, "[::1]:8001": true, "::1": true, "127.9.9.9": true, "localhost.": true, "": true,
 			"evil.test:8001": false, "localhost.evil.test": false, "127.0.0.1.evil.test": false, "10.0.0.1:8001": false, "[fe80::1]:8001": false, "xlocalhost": false,
 		} {
-			r := httptest.NewRequest("GET", "/livez", nil)
+			r := httptest.NewRequest("GET", "/version", nil)
 			r.Host = host
 			res := httptest.NewRecorder()
 			w.handler.ServeHTTP(res, r)
@@ -72,13 +72,15 @@ func TestTrustedHosts(t *testing.T) {
 		{"http://localhost:8001 http://127.0.0.1", 200, 200},
 		{"http://db.example.com http://DB.example.com.:8000", 200, 403},
 		{"http://n1:8000 http://dunlin-n1-1 http://n1.dunlin_default:8000 http://host.docker.internal:8001 http://mac.local.", 403, 200},
+		{"http://db.lan http://db.home.arpa:8000 http://dunlin.service.consul http://dunlin.prod.svc http://db.corp", 403, 200},
+		{"http://db.lan.evil.test http://evil.land http://1.2.0.192.in-addr.arpa http://myhome.arpa", 403, 403},
 		{"http://192.0.2.1:8000 http://[fd00::1]:8000 https://other.example.com", 403, 200},
 		{"http://evil.test http://evil.test.:8001 http://x.db.example.com http://db.example.com.evil.test http://192.0.2.1.evil.test", 403, 403},
 		{"http://a_b.evil.test http://n1.internal.evil.test http://evil.xlocal http://evil.test..", 403, 403},
 	} {
 		for url := range strings.FieldsSeq(c.urls) {
 			for w, want := range map[*world]int{listed: c.listed, private: c.private} {
-				r := httptest.NewRequest("GET", url+"/livez", nil)
+				r := httptest.NewRequest("GET", url+"/version", nil)
 				r.Header.Set("X-Forwarded-Host", "localhost") // a page can send these, too
 				r.Header.Set("X-Forwarded-Proto", "https")
 				res := httptest.NewRecorder()
@@ -87,6 +89,16 @@ func TestTrustedHosts(t *testing.T) {
 					t.Errorf("%s, with private %v: got %d %s, want %d", url, w == private, res.Code, res.Body, want)
 				}
 			}
+		}
+	}
+}
+
+func TestOnlyProbesAnswerAnyHost(t *testing.T) {
+	w := newWorld(t, Options{LoopbackHosts: true})
+	for path, want := range map[string]int{"/livez": 200, "/readyz": 200, "/metrics": 403, "/cluster/members": 403, "/kv/b": 403} {
+		res := httptest.NewRecorder()
+		if w.handler.ServeHTTP(res, httptest.NewRequest("GET", "http://db.example.com"+path, nil)); res.Code != want {
+			t.Errorf("%s: got %d, want %d", path, res.Code, want)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package web
 import (
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -21,6 +22,9 @@ func IsLoopback(host string) bool {
 	return host == "" || host == "localhost" || strings.HasSuffix(host, ".localhost") || ip != nil && ip.IsLoopback()
 }
 
+// privateDomains are top-level domains that private networks use, and that the public DNS lacks.
+var privateDomains = []string{"internal", "local", "localdomain", "lan", "home", "corp", "intranet", "private", "consul", "svc"}
+
 // IsPrivate reports whether a Host header has an IP address, or a name that nobody can register in the public DNS.
 func IsPrivate(host string) bool {
 	host = Hostname(host)
@@ -30,5 +34,5 @@ func IsPrivate(host string) bool {
 	}
 	// Compose also names a container after its network, as in n1.dunlin_default. No top-level domain has an underscore.
 	top := host[dot+1:]
-	return top == "internal" || top == "local" || strings.Contains(top, "_")
+	return slices.Contains(privateDomains, top) || strings.HasSuffix(host, ".home.arpa") || strings.Contains(top, "_")
 }

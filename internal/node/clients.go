@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 
 	"github.com/dunlindb/dunlin/api"
@@ -52,6 +53,12 @@ func (n *Node) clientOptions() api.Options {
 	}
 	if len(opt.TrustedHosts) > 0 && !opt.LoopbackHosts {
 		n.log.Warn("--trusted-hosts has no effect, so this node answers requests to any name; turn on --loopback-hosts to refuse other names")
+	}
+	// The compose files set exactly this. A cluster that is older than that default may serve behind a proxy's name.
+	if opt.LoopbackHosts && slices.Equal(opt.TrustedHosts, []string{"private"}) && n.dir.Inherited() {
+		opt.LoopbackHosts = false
+		n.log.Warn("this node answers requests to any name, as it did before its upgrade; to refuse other names, " +
+			"add your proxy's name or localhost to --trusted-hosts (with Compose: DUNLIN_TRUSTED_HOSTS)")
 	}
 	return opt
 }

@@ -370,3 +370,31 @@ func BenchmarkNewKeys(b *testing.B) {
 	defer reportCPU(b)()
 	fillBucket(b, s, b.N, 1024)
 }
+
+func TestOnlyADirectoryOfAReleaseWithoutNamesIsInherited(t *testing.T) {
+	path := t.TempDir()
+	s, d := openTest(t, path, Options{})
+	fillBucket(t, s, 3, 1)
+	reopen := func(after string, want bool) {
+		t.Helper()
+		closeTest(t, s, d)
+		if s, d = openTest(t, path, Options{}); d.Inherited() != want {
+			t.Fatalf("after %s: inherited %t", after, !want)
+		}
+	}
+	reopen("a restart", false)
+	if err := s.noteNames(0); err != nil {
+		t.Fatal(err)
+	}
+	reopen("an interrupted rebuild", false)
+	txn := s.index.Begin()
+	defer txn.Discard()
+	j := s.journal
+	j.saved = position{j.at.id, j.at.end.Load(), j.next}
+	if err := errors.Join(txn.Delete(namedPositionKey), txn.Set(positionKey, encodePosition(j.saved)), txn.Commit()); err != nil {
+		t.Fatal(err)
+	}
+	reopen("an earlier release", true)
+	s.rebuildNames("test")
+	reopen("a later restart", true)
+}

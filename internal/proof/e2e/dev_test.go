@@ -111,7 +111,7 @@ func TestDevTour(t *testing.T) {
 	if out, err := rebound.Output(); err != nil || !strings.Contains(string(out), `"status":403`) {
 		t.Errorf("a request to another name than this machine's: %v, %s", err, out)
 	}
-	expectForHost(t, 200, n3+"/livez", "proxy.test")
+	expectForHost(t, 200, n3+"/version", "proxy.test")
 	pid := regexp.MustCompile(`(?m)^n3\s+\S+\s+(\d+)\s`).FindStringSubmatch(d.stdout.String())
 	if pid == nil {
 		t.Fatalf("no pid of n3:\n%s", d.stdout.String())
