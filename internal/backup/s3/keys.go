@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"os/exec"
 	"strings"
 	"time"
@@ -37,11 +36,13 @@ func (p profile) hasKeys() bool {
 func chooseKeys(opt Options, p profile, region string) (*keys, error) {
 	tokenFile, tokenOrigin := p.setting("web_identity_token_file", "AWS_WEB_IDENTITY_TOKEN_FILE")
 	role := func() credentials.Provider { return &credentials.IAM{} }
-	id := cmp.Or(os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_ACCESS_KEY"))
-	secret := cmp.Or(os.Getenv("AWS_SECRET_ACCESS_KEY"), os.Getenv("AWS_SECRET_KEY"))
+	id := cmp.Or(getenv("AWS_ACCESS_KEY_ID"), getenv("AWS_ACCESS_KEY"))
+	secret := cmp.Or(getenv("AWS_SECRET_ACCESS_KEY"), getenv("AWS_SECRET_KEY"))
 	switch {
 	case id != "" && secret != "":
-		return &keys{origin: "AWS_ACCESS_KEY_ID", provider: func() credentials.Provider { return &credentials.EnvAWS{} }}, nil
+		v := credentials.Value{AccessKeyID: id, SecretAccessKey: secret, SessionToken: getenv("AWS_SESSION_TOKEN")}
+		v.SignerType = credentials.SignatureV4
+		return &keys{origin: "AWS_ACCESS_KEY_ID", provider: func() credentials.Provider { return &credentials.Static{Value: v} }}, nil
 	case id != "" || secret != "":
 		return nil, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set; set both, or neither")
 	case p.values == nil && p.name != "default":
@@ -53,12 +54,12 @@ func chooseKeys(opt Options, p profile, region string) (*keys, error) {
 	case tokenFile != "":
 		return &keys{origin: tokenOrigin, provider: func() credentials.Provider {
 			// With a token file, this provider asks only STS.
-			web := &credentials.IAM{Endpoint: cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), os.Getenv("AWS_ENDPOINT_URL")), Region: region}
+			web := &credentials.IAM{Endpoint: cmp.Or(getenv("AWS_ENDPOINT_URL_STS"), getenv("AWS_ENDPOINT_URL")), Region: region}
 			web.EKSIdentity.TokenFile, web.EKSIdentity.RoleARN = tokenFile, p.values["role_arn"]
 			web.EKSIdentity.RoleSessionName = p.values["role_session_name"]
 			return web
 		}}, nil
-	case os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI") != "" || os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != "":
+	case getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI") != "" || getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != "":
 		return &keys{origin: "the container's role", provider: role}, nil
 	case opt.IAM:
 		return &keys{origin: "the machine's role (--s3-iam)", provider: role}, nil

@@ -33,6 +33,9 @@ type Options struct {
 	dial func(ctx context.Context, network, address string) (net.Conn, error) // nil: TCP
 }
 
+// getenv returns a variable without the white space around it. A value that comes from a file often ends with a newline.
+func getenv(name string) string { return strings.TrimSpace(os.Getenv(name)) }
+
 // profile is a section of ~/.aws/config, with the section of the same name in ~/.aws/credentials over it.
 type profile struct {
 	name   string
@@ -40,10 +43,10 @@ type profile struct {
 }
 
 func loadProfile() (profile, error) {
-	p := profile{name: cmp.Or(os.Getenv("AWS_PROFILE"), os.Getenv("AWS_DEFAULT_PROFILE"), "default")}
+	p := profile{name: cmp.Or(getenv("AWS_PROFILE"), getenv("AWS_DEFAULT_PROFILE"), "default")}
 	home, _ := os.UserHomeDir() // a container may have none
 	for _, file := range []struct{ variable, name string }{{"AWS_CONFIG_FILE", "config"}, {"AWS_SHARED_CREDENTIALS_FILE", "credentials"}} {
-		path := os.Getenv(file.variable)
+		path := getenv(file.variable)
 		if path == "" && home == "" {
 			continue
 		}
@@ -75,7 +78,7 @@ func loadProfile() (profile, error) {
 // setting returns the first of the variables that is set, or else a value of the profile. It also returns where it was found.
 func (p profile) setting(key string, variables ...string) (value, origin string) {
 	for _, name := range variables {
-		if value := os.Getenv(name); value != "" {
+		if value := getenv(name); value != "" {
 			return value, name
 		}
 	}
@@ -83,6 +86,9 @@ func (p profile) setting(key string, variables ...string) (value, origin string)
 }
 
 func (b *Bucket) configure(opt Options) error {
+	for _, text := range []*string{&opt.Endpoint, &opt.Addressing, &opt.SSE, &opt.KMSKey} {
+		*text = strings.TrimSpace(*text)
+	}
 	p, unreadable := loadProfile()
 	endpoint, err := endpointOf(opt, p)
 	if err != nil {

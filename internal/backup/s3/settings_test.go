@@ -49,6 +49,28 @@ func TestSettingsReachTheRequest(t *testing.T) {
 	}
 }
 
+// A secret that was made with echo ends with a newline.
+func TestWhiteSpaceAroundSettingsIsIgnored(t *testing.T) {
+	var requests []string
+	for _, space := range []string{"", " \r\n"} {
+		var settings []string
+		for name, value := range map[string]string{
+			"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_SESSION_TOKEN": "session", "AWS_REGION": "r",
+		} {
+			settings = append(settings, name+"="+space+value+space)
+		}
+		inWorld(t, "", settings, func(w *world) {
+			w.set(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) })
+			opt := Options{Endpoint: "http://s3.test" + space, Addressing: "path" + space, SSE: "aws:kms" + space, KMSKey: "k" + space}
+			must(0, must(w.open(opt)).Create(w.Context(), "k", []byte("v")))
+			requests = append(requests, fmt.Sprint(w.last().Header))
+		})
+	}
+	if requests[0] != requests[1] {
+		t.Errorf("the requests differ:\n%s\n%s", requests[0], requests[1])
+	}
+}
+
 func TestWrongSettingsAreNamedAndSendNothing(t *testing.T) {
 	profile := func(lines string) []string { return []string{"AWS_CONFIG_FILE=@[default]\nregion=r\n" + lines} }
 	for want, c := range map[string]struct {
