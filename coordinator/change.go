@@ -151,7 +151,7 @@ func (s *putShell) readOnePrimary(ctx context.Context, req GetRequest) (GetResul
 	got, err := s.c.get(ctx, req)
 	got.Degraded = true
 	w := crdt.Write{Change: t.change, KeepExpiry: t.keepExpiry, ID: s.req.Write.ID}
-	return got, err == nil && got.primaries > 0 && !w.Misses(got.Object, s.c.deps.Now().UnixMilli())
+	return got, err == nil && got.primaries > 0 && !w.Misses(got.Object, s.c.now().UnixMilli())
 }
 
 // noPrimary refuses a change that depends on what the key holds.
