@@ -8,4 +8,6 @@
 // let reads miss acknowledged writes.
 //
 // Readers take no lock and see one consistent snapshot.
+//
+// Goroutines: those of internal/spread, and one that learns which types every member holds. Close stops them and waits for them.
 package buckets

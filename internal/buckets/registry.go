@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/peer"
@@ -91,18 +92,30 @@ const (
 // Registry holds the properties of all buckets. Safe for concurrent use.
 type Registry struct {
 	*spread.Table[record]
-	deps Deps
+	deps      Deps
+	confirmed *confirmedTypes
+
+	stop context.CancelFunc
+	done sync.WaitGroup
 }
 
 // New loads what the store holds. It starts nothing.
 func New(d Deps) (*Registry, error) {
-	if d.Stamp == nil {
+	if d.Stamp == nil || d.Store == nil {
 		return nil, errors.New("bucket properties: a dependency is missing")
+	}
+	confirmed, err := loadConfirmedTypes(d.Store)
+	if err != nil {
+		return nil, err
 	}
 	node := spread.Deps{Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Members: d.Members, Log: d.Log}
 	table, err := spread.New(node, spread.Kind[record]{
 		What: "bucket properties", Stored: metaPrefix, Endpoints: "buckets.", Most: maxKnown, Parse: parseRecord, Merge: newest,
-		Changed: d.tellFollowed, Downgrade: withoutChanges, StoredWhole: wholePrefix,
+		Downgrade: withoutChanges, StoredWhole: wholePrefix,
+		Changed: func(all map[string]record) {
+			d.tellFollowed(all)
+			confirmed.follow(all)
+		},
 		For: func(peer ring.NodeID, r record) record {
 			r.Session = r.Session && !d.outdated(Sessions, peer)
 			if r.Type != "" && d.outdated(Types, peer) {
@@ -117,7 +130,24 @@ func New(d Deps) (*Registry, error) {
 			return r
 		},
 	})
-	return &Registry{table, d}, err
+	return &Registry{Table: table, deps: d, confirmed: confirmed}, err
+}
+
+// Start begins the exchange with peers. Call it once.
+func (g *Registry) Start() {
+	g.Table.Start()
+	ctx, cancel := context.WithCancel(context.Background())
+	g.stop = cancel
+	g.done.Go(func() { g.confirmLoop(ctx) })
+}
+
+// Close stops what Start began, and waits for it. It does nothing when Start was not called.
+func (g *Registry) Close() {
+	if g.stop != nil {
+		g.stop()
+	}
+	g.done.Wait()
+	g.Table.Close()
 }
 
 func (d Deps) tellFollowed(all map[string]record) {
@@ -183,7 +213,7 @@ func (g *Registry) Check(bucket string, patch Patch) error {
 // (an *InvalidError), ErrTooMany, or the store's, and then nothing was changed.
 //
 // If the patch names the type, members that are down are missing, too: they may only be cut off, and take writes of another type.
-// That also holds if this node has that type already, so that a repeated request gets the same answer.
+// That also holds for a repeated request, until this node has seen the type at every member.
 func (g *Registry) Set(ctx context.Context, bucket string, patch Patch) (missing []ring.NodeID, err error) {
 	if patch.Type == nil {
 		return g.SetLive(ctx, bucket, patch)
@@ -191,7 +221,20 @@ func (g *Registry) Set(ctx context.Context, bucket string, patch Patch) (missing
 	if err := g.Check(bucket, patch); err != nil {
 		return nil, err
 	}
-	return g.Change(ctx, bucket, g.patching(bucket, patch))
+	var made record
+	missing, err = g.Change(ctx, bucket, func(old record, known bool) (_ record, err error) {
+		made, err = g.patching(bucket, patch)(old, known)
+		return made, err
+	})
+	switch {
+	case err != nil:
+	case len(missing) == 0:
+		g.confirmed.confirm(made)
+	case g.confirmed.has(made):
+		live := g.deps.Alive()
+		missing = slices.DeleteFunc(missing, func(id ring.NodeID) bool { return !slices.Contains(live, id) })
+	}
+	return missing, err
 }
 
 // SetLive is Set, but it never counts the members that are down as missing.

@@ -173,6 +173,26 @@ func (t *Table[R]) compare(ctx context.Context, from ring.NodeID, mine [16]byte,
 	return fmt.Errorf("peer holds more than %d pages of %s", maxPages, t.kind.What)
 }
 
+// Everywhere returns this node's records if every other member holds exactly the same. Otherwise it returns nil, as it does while
+// the node knows no other member. The caller must not change the map.
+func (t *Table[R]) Everywhere(ctx context.Context) map[string]R {
+	own, live := t.state.Load(), t.deps.Alive()
+	if len(live) == 0 || t.deps.Members != nil && len(t.deps.Members()) > len(live) {
+		return nil
+	}
+	failed := t.Each(ctx, live, func(ctx context.Context, id ring.NodeID) error {
+		theirs, err := t.Call(ctx, id, t.kind.Endpoints+endpointDigest, nil)
+		if err == nil && !bytes.Equal(theirs, own.digest[:]) {
+			return errors.New("the peer holds other records")
+		}
+		return err
+	})
+	if len(failed) > 0 {
+		return nil
+	}
+	return own.records
+}
+
 // HandOver gives a peer what it does not know yet, for a node that is to stop for good. It returns the digest of what the peer knows
 // now. Records that the peer refuses are left out: so would any other peer. One that can keep none is ErrOlder.
 func (t *Table[R]) HandOver(ctx context.Context, to ring.NodeID) (digest [16]byte, err error) {
