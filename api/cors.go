@@ -11,8 +11,8 @@ const headerAllowOrigin = "Access-Control-Allow-Origin"
 // exposedHeaders are the headers of answers that a browser hides from a page of another origin unless they are named. A test holds
 // them against the OpenAPI document.
 const exposedHeaders = "ETag, Location, Link, Retry-After, Content-Range, Content-Encoding, WWW-Authenticate, " +
-	"Dunlin-Acks, Dunlin-Consistency, Dunlin-Context, Dunlin-Degraded, Dunlin-Dot, Dunlin-Expires, Dunlin-Fence, Dunlin-Missing, " +
-	"Dunlin-Node, Dunlin-Precondition, Dunlin-R, Dunlin-Repeated, Dunlin-Session, Dunlin-Siblings, Dunlin-Trace"
+	"Dunlin-Acks, Dunlin-Consistency, Dunlin-Context, Dunlin-Degraded, Dunlin-Dot, Dunlin-Dropped, Dunlin-Expires, Dunlin-Fence, " +
+	"Dunlin-Missing, Dunlin-Node, Dunlin-Precondition, Dunlin-R, Dunlin-Repeated, Dunlin-Session, Dunlin-Siblings, Dunlin-Trace"
 
 // preflightSeconds is how long a browser may keep the answer to a preflight. Every request is checked again when it comes.
 const preflightSeconds = "7200"

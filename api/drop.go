@@ -69,6 +69,9 @@ func (a *api) dropBucket(w http.ResponseWriter, r *http.Request, q web.Query) *w
 	if p != nil {
 		return p
 	}
+	if doc.Next == "" {
+		a.recordDrop(r, l.Bucket)
+	}
 	if doc.Next == "" && !keep {
 		if doc.Missing, p = a.admin.ResetBucket(r, l.Bucket, l.Timeout); p != nil {
 			p.Detail = "the keys are deleted, but the properties stay: " + p.Detail
@@ -76,6 +79,19 @@ func (a *api) dropBucket(w http.ResponseWriter, r *http.Request, q web.Query) *w
 		}
 	}
 	return web.WriteJSON(w, doc.status(), doc)
+}
+
+// recordDrop notes that a bucket's keys are all deleted. A failure does not fail the drop, which may be what frees the disk.
+func (a *api) recordDrop(r *http.Request, bucket string) {
+	if a.deps.Drops == nil {
+		return
+	}
+	ctx, cancel := a.timeouts.Working(r.Context(), time.Second)
+	defer cancel()
+	if err := a.deps.Drops.Record(ctx, bucket); err != nil {
+		a.log.Warn("cannot record the drop of a bucket, so a repeated import may pass over its records; give that import --restart",
+			"bucket", bucket, "err", err)
+	}
 }
 
 // deleteListed deletes the keys of a listing one by one, with the parameters q. Their tombstones keep a returning replica from reviving

@@ -14,6 +14,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/events"
 	"github.com/dunlindb/dunlin/internal/lastbackup"
+	"github.com/dunlindb/dunlin/internal/lastdrop"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/internal/survey"
@@ -84,6 +85,7 @@ type Deps struct {
 	Buckets    Buckets
 	Access     *access.Registry
 	Backups    *lastbackup.Registry
+	Drops      *lastdrop.Registry // nil: drops are not recorded
 	Cluster    Cluster
 	Events     *events.List
 	Healing    Healing

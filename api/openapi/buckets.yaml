@@ -22,6 +22,8 @@ paths:
       responses:
         '200':
           description: The properties, with the defaults of those that are not set
+          headers:
+            Dunlin-Dropped: {description: When the bucket was last dropped, schema: {type: string, format: date-time}}
           content: &properties
             application/json:
               schema: {$ref: '#/components/schemas/BucketProperties'}
