@@ -16,7 +16,7 @@ type exportCmd struct {
 	Format   string        `enum:"ndjson,csv" default:"ndjson" placeholder:"ndjson|csv" help:"One JSON object a line, or a table."`
 	Prefix   string        `placeholder:"TEXT" help:"Only keys with this prefix."`
 	Siblings string        `enum:"refuse,newest,all" default:"refuse" placeholder:"refuse|newest|all" help:"For a key with several values: leave it out and fail, write the newest value, or write all."`
-	R        string        `name:"r" placeholder:"1..N|one|local|quorum|all" help:"Replicas to hear for each key. Default: the bucket's r, and at least a majority."`
+	R        string        `name:"r" placeholder:"1..N|one|local|quorum|all" help:"Replicas to hear for each key. Default: the bucket's r, and at least a majority if one answers."`
 	BOM      bool          `name:"bom" help:"Begin with a byte-order mark, which Excel needs to recognise UTF-8."`
 	Timeout  time.Duration `default:"30s" placeholder:"DURATION" help:"Time limit for each page of keys, at most 60s."`
 }
@@ -41,6 +41,7 @@ func (c *exportCmd) Run(ctx context.Context, s *streams) error {
 	err = bulk.Export(ctx, cluster, c.Bucket, s.out, bulk.ExportOptions{
 		CSV: c.Format == "csv", ByteOrderMark: c.BOM, Prefix: c.Prefix, Timeout: c.Timeout, Siblings: bulk.Siblings(c.Siblings),
 		R:       c.R,
+		Note:    func(text string) { fmt.Fprintln(s.err, "note: "+text) },
 		Written: func(string) { written++ },
 		LeftOut: func(key string) {
 			if leftOut++; leftOut <= maxReported {

@@ -35,7 +35,7 @@ type loadCmd struct {
 	Raw         bool          `help:"The whole line is the value."`
 	Charset     string        `placeholder:"NAME" help:"Encoding of a file that is not UTF-8 or UTF-16, such as windows-1252."`
 	State       string        `type:"path" placeholder:"FILE" help:"Where progress is kept. Default: the file's name + .dunlin-load; stdin: nowhere."`
-	Restart     bool          `help:"Ignore the state of an earlier run."`
+	Restart     bool          `help:"Import all records, also those that an earlier run has finished."`
 	Acked       string        `type:"path" placeholder:"FILE" help:"Append a line of JSON for each acknowledged record: key, and the node that coordinated the write."`
 	JSON        bool          `name:"json" help:"Print the summary as JSON."`
 }
@@ -48,8 +48,9 @@ table with the header key,value (separated by commas, semicolons or tabs). The t
 
 The writes are spread over all --url, or over all live members.
 
-Each run compares all records with their keys, and writes what is missing. So the same command finishes an import
-that was stopped, and applies a file that was edited. In a bucket with a type, it writes equal values, too.
+The same command finishes an import that was stopped. It passes over the records that earlier runs have finished,
+so later writes and deletes stay. All records are imported again with --restart or --existing, after an edit of the
+file, and if the bucket is empty, was dropped or has another type.
 A write that is sent again carries the same Idempotency-Key, so it is not doubled.
 
 A record that is refused for good is reported with its line number and passed over; then the exit code is 1.`
@@ -68,7 +69,8 @@ type summary struct {
 	Retried   int64   `json:"retried"`
 	Failed    int64   `json:"failed"`
 	Acked     int64   `json:"acked"`
-	Unchanged int64   `json:"unchanged"`          // the key held the value already
+	Unchanged int64   `json:"unchanged"`          // the key held the value already, or an earlier run wrote it
+	Skipped   int64   `json:"skipped,omitempty"`  // of those: an earlier run wrote it
 	Kept      int64   `json:"kept,omitempty"`     // the key holds another value instead
 	Siblings  int64   `json:"siblings,omitempty"` // the key holds other values, too
 	Expired   int64   `json:"expired,omitempty"`  // left out
@@ -184,6 +186,9 @@ func (l *loader) options(input io.Reader, cluster string) bulk.ImportOptions {
 			} else if l.refused == maxReported {
 				fmt.Fprintf(l.notes, "%s: %s (further ones are only counted)\n", at, oneLine(err.Error()))
 			}
+			if record, ok := errors.AsType[bulk.RecordError](err); ok && l.refused <= maxReported {
+				fmt.Fprintf(l.notes, "  the key of %s is %s\n", at, listed(record.Key))
+			}
 		},
 	}
 }
@@ -191,7 +196,7 @@ func (l *loader) options(input io.Reader, cluster string) bulk.ImportOptions {
 // run writes the records, and shows the progress.
 func (l *loader) run(ctx context.Context, cluster *client.Client) error {
 	if l.im.Resumes() {
-		fmt.Fprintln(l.s.err, "going on with an import that was stopped; its records are compared with their keys first")
+		fmt.Fprintln(l.s.err, "going on with an import that was stopped")
 	}
 	notes, end := showProgress(l.s.err, l.position)
 	defer end()
@@ -241,8 +246,16 @@ func (c *loadCmd) check() (err error) {
 func (l *loader) report() error {
 	p := l.im.Progress()
 	sum := summary{
-		Records: p.Records, Bytes: p.Bytes, Seconds: time.Since(l.begun).Seconds(), Retried: l.retried.Load(),
+		Records: p.Records, Bytes: p.Bytes, Seconds: time.Since(l.begun).Seconds(), Retried: l.retried.Load(), Skipped: p.Skipped,
 		Failed: p.Failed, Acked: p.Acked, Unchanged: p.Unchanged, Kept: p.Kept, Siblings: p.Siblings, Expired: p.Expired, State: l.cmd.State,
+	}
+	if p.Skipped > 0 {
+		fmt.Fprintf(l.s.err, "note: an earlier run has imported %s, and this run left those keys alone; --restart imports all again\n",
+			counted(p.Skipped, "record"))
+	}
+	if p.NoTTL > 0 {
+		fmt.Fprintf(l.s.err, "note: %s with an empty \"expires\" will never expire; only a record without that field gets the bucket's ttl\n",
+			counted(p.NoTTL, "record"))
 	}
 	if p.Siblings > 0 {
 		advice := "; --existing replace removes the values that the file lacks"

@@ -2,6 +2,7 @@ package bulk
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -24,16 +25,41 @@ func CheckClock(ctx context.Context, c *client.Client) error {
 	case ahead > ClockMargin:
 		return clockError{ahead, "ahead of the cluster's, so live values would be left out as expired"}
 	case behind > ClockMargin:
-		return clockError{behind, "behind the cluster's, so values would expire at the wrong time"}
+		return clockError{-behind, "behind the cluster's, so values would expire at the wrong time"}
 	}
 	return nil
 }
 
+func (w *Writer) askClock() error {
+	return w.persist("values that expire", func(ctx context.Context) error { return CheckClock(ctx, w.client) })
+}
+
+// checkClock refuses a wrong clock, unless each value of the batch is alive by both clocks.
+func (w *Writer) checkClock(batch []*task) error {
+	err := w.clock()
+	wrong, ok := errors.AsType[clockError](err)
+	if !ok {
+		return err
+	}
+	later := time.Now().Add(max(-wrong.ahead, 0))
+	for _, t := range batch {
+		for _, v := range t.Values {
+			if !v.Expires.IsZero() && v.Expires.Sub(later) < ClockMargin {
+				return err
+			}
+		}
+	}
+	w.clockAhead.Store(int64(wrong.ahead))
+	w.note(fmt.Sprintf("this machine's clock differs from the cluster's by %s; values expire by the cluster's clock",
+		wrong.ahead.Abs().Round(time.Second)))
+	return nil
+}
+
 type clockError struct {
-	by     time.Duration
+	ahead  time.Duration
 	effect string
 }
 
 func (e clockError) Error() string {
-	return fmt.Sprintf("this machine's clock is %s %s; correct the clock that is wrong", e.by.Round(time.Second), e.effect)
+	return fmt.Sprintf("this machine's clock is %s %s; correct the clock that is wrong", e.ahead.Abs().Round(time.Second), e.effect)
 }

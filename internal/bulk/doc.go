@@ -6,8 +6,8 @@
 // waits for them. Before a write that depends on what a key holds, it reads every replica, or a majority if one is away.
 //
 // An Import reads NDJSON, JSON or a table and gives the records to a Writer. It stores what the input says, or names
-// what it leaves out. Each run compares the whole input with the keys, so a run can be killed at any time, and no record
-// of earlier progress is trusted.
+// what it leaves out. A run can be killed at any time. The next run passes over the finished records, unless the input
+// or the bucket is another one by then. It compares all other records with their keys.
 //
 // Export writes a bucket in a form that an Import reads back byte for byte.
 package bulk

@@ -6,7 +6,9 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"io"
+	"iter"
 	"slices"
 	"time"
 	"unicode/utf8"
@@ -29,26 +31,18 @@ type ExportOptions struct {
 	CSV           bool // otherwise NDJSON
 	ByteOrderMark bool // some spreadsheets need one to recognise UTF-8
 	Prefix        string
-	R             string        // as in client.List; empty: the bucket's, and at least a majority
+	R             string        // as in client.List; empty: the bucket's, and a majority if one answers
 	Timeout       time.Duration // a node's time limit for one page; 0: its default
 	Siblings      Siblings
 
-	Written func(key string) // called for each key that is written
-	LeftOut func(key string) // called for each key that is left out for its siblings
+	Written func(key string)  // called for each key that is written
+	LeftOut func(key string)  // called for each key that is left out for its siblings
+	Note    func(text string) // called if the export goes on with fewer replicas than a majority
 }
 
 // Export writes the keys of a bucket to out, in byte order and in a form that an Import reads back byte for byte. It is
 // no snapshot: a key that changes meanwhile is written as the listing found it.
 func Export(ctx context.Context, c *client.Client, bucket string, out io.Writer, opt ExportOptions) error {
-	if opt.R == "" {
-		kind, err := askKind(ctx, c, bucket, nil)
-		if err != nil {
-			return err
-		}
-		if kind.readsFew {
-			opt.R = kind.majority
-		}
-	}
 	text := bufio.NewWriterSize(out, 64<<10) // keeps its first error
 	if opt.ByteOrderMark {
 		text.WriteString(byteOrderMark)
@@ -58,8 +52,7 @@ func Export(ctx context.Context, c *client.Client, bucket string, out io.Writer,
 		text.WriteString(csvHeader)
 		write = writeRows
 	}
-	list := client.List{Prefix: opt.Prefix, R: opt.R, Values: true, Timeout: opt.Timeout}
-	for e, err := range c.Bucket(bucket).All(ctx, list) {
+	for e, err := range exported(ctx, c, bucket, opt) {
 		if err != nil {
 			return err
 		}
@@ -80,6 +73,34 @@ func Export(ctx context.Context, c *client.Client, bucket string, out io.Writer,
 		opt.Written(e.Key)
 	}
 	return text.Flush()
+}
+
+// exported lists the keys of an export with their values.
+func exported(ctx context.Context, c *client.Client, bucket string, opt ExportOptions) iter.Seq2[client.Entry, error] {
+	list := client.List{Prefix: opt.Prefix, R: opt.R, Values: true, Timeout: opt.Timeout}
+	return func(yield func(client.Entry, error) bool) {
+		if opt.R == "" {
+			kind, err := askKind(ctx, c, bucket, nil)
+			if err != nil {
+				yield(client.Entry{}, err)
+				return
+			}
+			if kind.readsFew {
+				list.R = kind.majority
+			}
+		}
+		for e, err := range c.Bucket(bucket).All(ctx, list) {
+			if p, ok := errors.AsType[*client.Problem](err); ok && lacksQuorum(p) && list.R != opt.R {
+				opt.Note(fewReplicas(bucket))
+				list.R = ""
+				c.Bucket(bucket).All(ctx, list)(yield)
+				return
+			}
+			if list.After = e.Key; !yield(e, err) {
+				return
+			}
+		}
+	}
 }
 
 // LiveValues returns the values of a listed key, with the newest last.

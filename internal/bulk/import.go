@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -21,6 +22,17 @@ const (
 	drainTime = 5 * time.Second // for the queued writes after an interrupt
 )
 
+var errInterrupted = errors.New("interrupted")
+
+// RecordError is the refusal of a record whose key is known.
+type RecordError struct {
+	Key string
+	error
+}
+
+// Unwrap returns the cause.
+func (e RecordError) Unwrap() error { return e.error }
+
 // ImportOptions describe an import. Errors name them by the flags of dunlin import.
 type ImportOptions struct {
 	Source
@@ -28,7 +40,7 @@ type ImportOptions struct {
 
 	Cluster string // names the cluster in the state file
 	Bucket  string
-	Writer  WriterOptions // the import sets Empty
+	Writer  WriterOptions // the import sets Empty and Note. Only NoSiblings passes over the records that earlier runs finished
 
 	State   string // file for the progress; empty: none
 	Restart bool   // ignore the progress in State
@@ -50,6 +62,9 @@ type Progress struct {
 	Conflicts                               int64 // failed records whose key holds another value
 	Unread                                  int64 // failed records whose key an absent replica may hold
 
+	Skipped int64 // unchanged records that an earlier run has finished
+	NoTTL   int64 // stored records that never expire, although the bucket has a ttl
+
 	Siblings   int64  // stored or unchanged records whose key holds other values, too
 	SiblingKey string // of one of them
 }
@@ -59,17 +74,21 @@ type Import struct {
 	opt    ImportOptions
 	source *source
 	reader recordReader
+	spool  spool
+	kind   bucketKind
+	keys   recentKeys // of the records so far, until one comes twice
 
 	resumed bool  // an earlier run was stopped
 	earlier int64 // its state.Through
+	idle    bool  // earlier runs have finished the whole input
 
 	mu       sync.Mutex // guards all below
 	state    state
 	progress Progress
-	dropped  bool           // the user has the note about dropped siblings
-	last     int64          // number of the record that was read last
-	pending  map[int64]bool // numbers of the records that wait for their result
-	acked    *os.File       // nil without opt.Acked
+	noted    struct{ dropped, twice bool } // the notes that the user has
+	last     int64                         // number of the record that was read last
+	pending  map[int64]bool                // numbers of the records that wait for their result
+	acked    *os.File                      // nil without opt.Acked
 	ackText  *bufio.Writer
 }
 
@@ -80,10 +99,18 @@ func OpenImport(opt ImportOptions) (_ *Import, err error) {
 		return nil, err
 	}
 	im.earlier = im.state.Through
-	if im.reader, err = im.source.open(opt.Input); err != nil {
+	in, err := im.checkInput()
+	if err == nil {
+		im.reader, err = im.source.open(in)
+	}
+	if err == nil {
+		err = im.save()
+	}
+	if err != nil {
+		im.spool.close()
 		return nil, err
 	}
-	return im, im.save()
+	return im, nil
 }
 
 // Resumes reports whether an earlier run has finished a part of the input.
@@ -99,6 +126,7 @@ func (im *Import) Progress() Progress {
 // Run writes records until the input ends, a write fails for good, or ctx ends. In the last case, queued writes get a few
 // seconds to finish. Run saves the progress every second and at its end.
 func (im *Import) Run(ctx context.Context, c *client.Client) (err error) {
+	defer im.spool.close()
 	if im.opt.Acked != "" {
 		if im.acked, err = os.OpenFile(im.opt.Acked, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644); err != nil {
 			return fmt.Errorf("--acked: %w", err)
@@ -111,7 +139,22 @@ func (im *Import) Run(ctx context.Context, c *client.Client) (err error) {
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(drainTime, stopWriting) })()
 	opt := im.opt.Writer
 	opt.Empty = isEmpty(ctx, c.Bucket(im.opt.Bucket))
+	opt.Note = func(text string) {
+		im.mu.Lock()
+		defer im.mu.Unlock()
+		im.opt.Note(text)
+	}
 	w := NewWriter(writing, c, opt)
+	if err := im.checkBucket(w); err != nil {
+		_ = w.Close() // it has no records
+		if ctx.Err() != nil {
+			return errInterrupted
+		}
+		return err
+	}
+	im.mu.Lock()
+	im.progress.Failed = im.state.Finished.Failed
+	im.mu.Unlock()
 
 	reading, stopReading := context.WithCancel(ctx)
 	defer stopReading()
@@ -132,7 +175,7 @@ func (im *Import) Run(ctx context.Context, c *client.Client) (err error) {
 	saver.Wait()
 	switch {
 	case ctx.Err() != nil:
-		err = errors.New("interrupted")
+		err = errInterrupted
 	case err == nil:
 		err = readErr
 	}
@@ -171,7 +214,7 @@ func (im *Import) pump(ctx context.Context, out chan<- line) {
 		l := line{number: number, at: im.reader.at(), length: length, digest: digest(text), err: err}
 		if l.blank = err == nil && len(bytes.TrimSpace(text)) == 0; err == nil && !l.blank {
 			if l.Record, err = im.source.parse(text); err != nil {
-				l.Record, l.err = Record{}, badRecord{err}
+				l.Values, l.err = nil, badRecord{err}
 			}
 		}
 		if int64(len(text)) > 2*ValueBytes(l.Values)+256 { // the Writer counts only the values, so they must not keep a long line alive
@@ -208,10 +251,13 @@ func (im *Import) feed(ctx context.Context, w *Writer) error {
 		if l.err != nil && !isBadRecord(l.err) {
 			return InputError{fmt.Errorf("reading %s: %w (the rest of the file is not stored)", im.opt.Name, l.err)}
 		}
-		if !im.admit(l) {
+		if l.Bucket = im.opt.Bucket; !im.admit(l) {
+			w.skip(l.Record)
 			continue
 		}
-		l.Bucket, l.ID = im.opt.Bucket, fmt.Sprintf("%s\x00%s\x00%d\x00%s", im.state.Source, im.opt.Bucket, l.number, l.digest)
+		im.noteSecondRecord(l, w.hashOf(l.Record))
+		l.Once = im.resumed && !im.state.Reused
+		l.ID = fmt.Sprintf("%s\x00%s\x00%d\x00%s", im.state.Source, im.opt.Bucket, l.number, l.digest)
 		l.Resent, l.Done = im.resumed && l.number > im.earlier, func(r Result) error { return im.finish(l, r) }
 		if err := w.Write(ctx, l.Record); err != nil {
 			return err
@@ -219,7 +265,7 @@ func (im *Import) feed(ctx context.Context, w *Writer) error {
 	}
 }
 
-// admit reports whether l is to be written. It finishes a record that is blank or faulty.
+// admit reports whether l is to be written. It finishes a record that is blank, faulty, or finished by an earlier run.
 func (im *Import) admit(l line) bool {
 	im.mu.Lock()
 	defer im.mu.Unlock()
@@ -227,19 +273,45 @@ func (im *Import) admit(l line) bool {
 		im.opt.Note(note)
 	}
 	im.last = l.number
-	switch {
+	switch open := im.state.Finished.begin(l); {
 	case l.blank:
 		im.progress.Done += l.length
+		return false
+	case !open:
+		im.progress.Done += l.length
+		im.progress.Records++
+		im.progress.Unchanged++
+		im.progress.Skipped++
 		return false
 	case l.err != nil:
 		im.progress.Done += l.length
 		im.progress.Records++
 		im.progress.Failed++
-		im.opt.Refused(l.at.String(), l.err)
+		im.refuse(l, l.err)
 		return false
 	}
 	im.pending[l.number] = true
 	return true
+}
+
+func (im *Import) refuse(l line, err error) {
+	if l.Key != "" {
+		err = RecordError{l.Key, err}
+	}
+	im.opt.Refused(l.at.String(), err)
+}
+
+// noteSecondRecord tells the user, once, that a record replaces an earlier one. hash is of the record's key.
+func (im *Import) noteSecondRecord(l line, hash uint64) {
+	im.mu.Lock()
+	defer im.mu.Unlock()
+	if im.noted.twice || im.kind.siblings { // Progress counts siblings
+		return
+	}
+	if im.noted.twice = im.keys.has(hash); im.noted.twice {
+		im.opt.Note(fmt.Sprintf("%s: an earlier record has the key %q, too; a bucket without siblings keeps one value", l.at, shorten(l.Key)))
+	}
+	im.keys.add(hash)
 }
 
 // finish counts the result of a record.
@@ -252,6 +324,9 @@ func (im *Import) finish(l line, r Result) error {
 	switch {
 	case r.Outcome == Stored:
 		p.Acked++
+		if im.kind.hasTTL && slices.ContainsFunc(l.Values, func(v Value) bool { return v.NoTTL }) {
+			p.NoTTL++
+		}
 		if err := im.logAck(l, r); err != nil {
 			return fmt.Errorf("--acked: %w", err)
 		}
@@ -267,13 +342,16 @@ func (im *Import) finish(l line, r Result) error {
 		} else if errors.Is(r.Err, ErrReplicaAway) {
 			p.Unread++
 		}
-		im.opt.Refused(l.at.String(), r.Err)
+		im.refuse(l, r.Err)
+	}
+	if r.Outcome != Refused {
+		im.state.Finished.end(l)
 	}
 	if r.Others && !kept && r.Outcome != Refused {
 		p.Siblings, p.SiblingKey = p.Siblings+1, l.Key
 	}
-	if r.Dropped && !im.dropped {
-		im.dropped = true
+	if r.Dropped && !im.noted.dropped {
+		im.noted.dropped = true
 		im.opt.Note(fmt.Sprintf("%s: the bucket has no siblings, so only the newest value of a record is stored", l.at))
 	}
 	p.Done += l.length
@@ -317,5 +395,8 @@ func (im *Import) save() error {
 		through = min(through, number-1)
 	}
 	im.state.Through = max(through, im.earlier)
-	return im.state.write(im.opt.State)
+	if err := im.state.write(im.opt.State); !im.idle { // an idle run has nothing to lose, and its directory may be read-only
+		return err
+	}
+	return nil
 }

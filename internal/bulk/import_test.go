@@ -34,7 +34,7 @@ func runImport(t *testing.T, c *client.Client, opt ImportOptions, in io.Reader) 
 }
 
 // The nodes still remember the Idempotency-Keys of the first run, and the state file says that its records are finished.
-func TestImportTrustsNoEarlierProgress(t *testing.T) {
+func TestAnEditedFileIsImportedWhole(t *testing.T) {
 	c := testnode.Start(t, fsync)
 	const first, edited = "key,value\ndeleted,1\nchanged,2\nedited,3\nsame,4\n", "key,value\ndeleted,1\nchanged,2\nedited,9\nsame,4\n"
 	for kind, properties := range map[string]client.Properties{
@@ -155,6 +155,11 @@ func TestAWrongClockStopsAnImportOfValuesThatExpire(t *testing.T) {
 		if !strings.Contains(fmt.Sprint(err), want) || p.Expired > 0 {
 			t.Errorf("%+v, %v", p, err)
 		}
+		text = "key,value,expires\nlate,v," + instant(time.Now().Add(3*time.Hour)) // alive by both clocks
+		p, said, err := runImport(t, skewed, ImportOptions{Bucket: "b"}, strings.NewReader(text))
+		if err != nil || p.Acked != 1 || !strings.Contains(said, "clock differs") {
+			t.Errorf("%+v, %v, %s", p, err, said)
+		}
 	}
 }
 
@@ -212,5 +217,35 @@ func TestProgressCountsOnlyFinishedRecords(t *testing.T) {
 	}
 	if got := im.Progress().Done; got != 25 {
 		t.Errorf("%d bytes are done after the record's result, want 25", got)
+	}
+}
+
+func TestImportNotesSurprises(t *testing.T) {
+	c := testnode.Start(t)
+	setProperties(t, c.Bucket("b"), client.Properties{"conflict": "lww", "ttl": "1h"})
+	for text, want := range map[string]string{
+		"key,value\na,1\nb,2\n":            "",
+		"key,value\na,1\nb,2\na,3\nb,4\n":  `line 4: an earlier record has the key "a", too`,
+		"Key,Value,Expires\na,1,12/29\n":   `"Expires" is not stored`,
+		"Key,Value,Encoding\na,1,latin1\n": `"Encoding" is not stored`,
+	} {
+		p, said, err := runImport(t, c, ImportOptions{Bucket: "b"}, strings.NewReader(text))
+		if err != nil || p.Failed > 0 || !strings.Contains(said, want) || strings.Count(said, "\n") != min(len(want), 1) {
+			t.Errorf("%q: %+v, %v, %s", text, p, err, said)
+		}
+	}
+	for bucket, want := range map[string]int64{"b": 2, "lasting": 0} {
+		if p := importText(t, c, bucket, "key,value,expires\nx,1,\ny,1,\n"); p.NoTTL != want {
+			t.Errorf("%s: %+v", bucket, p)
+		}
+	}
+}
+
+func TestColumnsMatchInAnyCase(t *testing.T) {
+	c, later := testnode.Start(t), time.Now().Add(time.Hour).Truncate(time.Second)
+	importText(t, c, "b", "KEY,Value,Encoding,Key_Encoding,CONTENT_TYPE,Expires\naw==,dg==,base64,base64,text/html,"+instant(later))
+	got := siblingsOf(t, c.Bucket("b"))["k"]
+	if len(got) != 1 || string(got[0].Value) != "v" || got[0].ContentType != "text/html" || !got[0].Expires.Equal(later) {
+		t.Errorf("%+v", got)
 	}
 }

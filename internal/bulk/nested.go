@@ -55,21 +55,38 @@ func (s *source) findKey(record []byte) string {
 	return ""
 }
 
-// checkKey refuses a key that another store has wrapped in an object with its type, such as {"$oid":"5f1d"} or {"S":"a"}.
-// Of other objects and lists, it leaves a note.
-func (s *source) checkKey(key []byte) error {
-	if len(key) == 0 || key[0] != '{' && key[0] != '[' {
-		return nil
+// noteKey leaves a note of a key that is an object or a list. Other stores wrap keys with their types, as in {"$oid":"5f1d"} or {"S":"a"}.
+func (s *source) noteKey(key []byte) {
+	if len(key) == 0 || key[0] != '{' && key[0] != '[' || s.noted["key"] {
+		return
 	}
 	inner, count := "", 0
 	for name := range members(key) {
 		inner, count = name, count+1
 	}
+	advice := "a dot in --key-field names a field within a field"
 	if count == 1 {
-		return fmt.Errorf("field %q holds an object, not a key; give --key-field '%[1]s.%s'", s.KeyField, shorten(inner))
+		advice = fmt.Sprintf("for plain keys, give --key-field '%s.%s'", s.KeyField, shorten(inner))
 	}
-	s.note("key", "the keys are JSON text, such as %s; a dot in --key-field names a field within a field", shorten(key))
-	return nil
+	s.note("key", "the keys are JSON text, such as %s; %s", shorten(key), advice)
+}
+
+// unwrapped returns the field above a path such as _id.$oid. MongoDB wraps only some types, and one collection may mix them.
+func unwrapped(path string) string {
+	field, _, _ := strings.Cut(path, ".$")
+	return field
+}
+
+// lookUpOtherType returns the key of a record whose id has another type than path names, or nil.
+func lookUpOtherType(object []byte, path string) []byte {
+	id := lookUp(object, unwrapped(path))
+	for name, value := range members(id) {
+		if strings.HasPrefix(name, "$number") {
+			return value
+		}
+		return nil
+	}
+	return id
 }
 
 // hasField reports whether JSON text may have the field that path names.

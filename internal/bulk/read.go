@@ -25,7 +25,8 @@ type bucketKind struct {
 	siblings   bool // a write without a context replaces nothing
 	overwrites bool // a write replaces what the key holds
 	strong     bool
-	typed      bool
+	typeName   string // empty: the bucket has no type
+	hasTTL     bool
 	noTTL      bool // the bucket has no ttl
 
 	readsFew bool   // the bucket's r is below a majority
@@ -75,8 +76,9 @@ func askKind(ctx context.Context, c *client.Client, bucket string, assumed func(
 	if assumed != nil {
 		p = assumed(bucket)
 	}
-	kind.strong, kind.typed, kind.noTTL = p["consistency"] == "strong", p["type"] != nil, p["ttl"] == nil
-	kind.overwrites = kind.strong || kind.typed || p["conflict"] == "lww"
+	kind.typeName, _ = p["type"].(string)
+	kind.strong, kind.hasTTL, kind.noTTL = p["consistency"] == "strong", p["ttl"] != nil, p["ttl"] == nil
+	kind.overwrites = kind.strong || kind.typeName != "" || p["conflict"] == "lww"
 	kind.siblings = !kind.overwrites
 	kind.majoritySeesAll = regionErr == nil && region == "" && isMajority(p["w"], p["n"])
 	kind.readsFew = !kind.strong && !isMajority(p["r"], p["n"])
@@ -120,8 +122,8 @@ func (w *Writer) findHeld(kind bucketKind, tasks []*task, ops []client.Op, resul
 	return err
 }
 
-// read does the gets of one bucket. It ignores the bucket's r, and hears every replica. If one does not answer, a
-// majority has to do. Where that could cost a value, read refuses the key.
+// read does the gets of one bucket. It hears every replica. If one does not answer, a majority has to do, and then
+// the bucket's r. Where that could cost a value, read refuses the key.
 func (w *Writer) read(kind bucketKind, ops []client.Op) ([]client.Result, error) {
 	if kind.strong {
 		return w.send(ops, w.byMajority(params{strong: true}))
@@ -147,7 +149,7 @@ func (w *Writer) read(kind bucketKind, ops []client.Op) ([]client.Result, error)
 		}
 		again, places = append(again, ops[i]), append(places, i)
 	}
-	second, err := w.send(again, w.byMajority(params{read: client.Read{R: kind.majority, Strict: careful}}))
+	second, err := w.readMajority(kind, again)
 	if err != nil {
 		return nil, err
 	}
@@ -155,6 +157,45 @@ func (w *Writer) read(kind bucketKind, ops []client.Op) ([]client.Result, error)
 		results[places[i]] = r
 	}
 	return results, nil
+}
+
+// readMajority reads from a majority. If none answers, the bucket's r is enough where a stale read destroys nothing.
+func (w *Writer) readMajority(kind bucketKind, ops []client.Op) ([]client.Result, error) {
+	p := w.byMajority(params{read: client.Read{R: kind.majority, Strict: w.mayDestroy(kind)}})
+	if !kind.readsFew || w.mayDestroy(kind) {
+		return w.send(ops, p)
+	}
+	p.final, p.degraded = lacksQuorum, true
+	results, err := w.send(ops, p)
+	var again []client.Op
+	var places []int
+	for i, r := range results {
+		if r.Degraded || r.Problem != nil && lacksQuorum(r.Problem) {
+			again, places = append(again, ops[i]), append(places, i)
+		}
+	}
+	if len(again) == 0 {
+		return results, err
+	}
+	w.note(fewReplicas(ops[0].Bucket))
+	second, err := w.send(again, w.byMajority(params{}))
+	if err != nil {
+		return nil, err
+	}
+	for i, r := range second {
+		results[places[i]] = r
+	}
+	return results, nil
+}
+
+// fewReplicas is the note for reads that fall back to the bucket's r.
+func fewReplicas(bucket string) string {
+	return fmt.Sprintf("bucket %s: no majority of the replicas answers, so reads use the bucket's r, and may miss recent writes", bucket)
+}
+
+// lacksQuorum reports whether too few replicas are alive, or have answered in time.
+func lacksQuorum(p *client.Problem) bool {
+	return replicaAway(p) || p.Type == "urn:dunlin:problem:quorum-timeout"
 }
 
 // byMajority applies WriterOptions.SkipUnreadable to the parameters of a read that needs a majority.

@@ -118,3 +118,38 @@ func TestWriterSendsConditionsToOlderNodesOneByOne(t *testing.T) {
 	writeAll(t, old, WriterOptions{Existing: Keep, Empty: true, W: "quorum"}, textRecord("b", "k", "2"), textRecord("b", "new", "3"))
 	wantTexts(t, c.Bucket("b"), map[string]string{"k": "1", "new": "3"})
 }
+
+// The bucket has two replicas and r=1. One replica goes down after the first page of the export.
+func TestSmallQuorumsOutlastAReplica(t *testing.T) {
+	c := testnode.Start(t)
+	importText(t, c, "b", "key,value\na,1\nb,2\n")
+	memberDown := throughProxy(t, c, func(w http.ResponseWriter, r *http.Request, body []byte, node http.Handler) {
+		switch q := r.URL.Query(); {
+		case strings.HasPrefix(r.URL.Path, "/buckets/"):
+			fmt.Fprint(w, `{"n":2,"r":"1","w":"1","conflict":"lww"}`)
+		case !q.Has("r"):
+			node.ServeHTTP(w, r)
+		case answerGets(w, body, unavailable):
+		case q.Get("after") == "":
+			q.Set("limit", "1")
+			r.URL.RawQuery = q.Encode()
+			node.ServeHTTP(w, r)
+		default:
+			w.Header().Set("Content-Type", "application/problem+json")
+			w.Header().Set("Dunlin-Node", "n1")
+			w.WriteHeader(http.StatusServiceUnavailable)
+			fmt.Fprint(w, `{"type":"urn:dunlin:problem:quorum-unavailable","status":503}`)
+		}
+	})
+	notes := 0
+	note := func(string) { notes++ }
+	if got, want := export(t, memberDown, "b", ExportOptions{Note: note}), export(t, c, "b", ExportOptions{}); got != want {
+		t.Errorf("exported %s, want %s", got, want)
+	}
+	writeAll(t, memberDown, WriterOptions{Existing: NoSiblings, Note: note}, textRecord("b", "a", "1"), textRecord("b", "c", "3"))
+	kept := writeAll(t, memberDown, WriterOptions{Existing: Keep}, textRecord("b", "d", "4"))["d"]
+	if notes != 2 || !errors.Is(kept.Err, ErrReplicaAway) {
+		t.Errorf("%d notes; with Keep: %+v", notes, kept)
+	}
+	wantTexts(t, c.Bucket("b"), map[string]string{"a": "1", "b": "2", "c": "3"})
+}

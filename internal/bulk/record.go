@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"mime"
 	"slices"
 	"strings"
 	"time"
@@ -33,6 +34,9 @@ type fields map[string][]byte
 func (s *source) fields(object []byte, valueField string) (fields, error) {
 	f := make(fields, 4)
 	for name, item := range members(object) {
+		if field := s.cased[name]; field != "" && describes(field, item) {
+			name = field
+		}
 		switch {
 		case s.Raw && name != s.KeyField && name != "key_encoding":
 		case name == s.KeyField || name == valueField || slices.Contains(describing, name):
@@ -50,9 +54,32 @@ func (s *source) fields(object []byte, valueField string) (fields, error) {
 			f[path] = lookUp(object, path)
 		}
 	}
+	if f[s.KeyField] == nil {
+		f[s.KeyField] = lookUpOtherType(object, s.KeyField)
+	}
 	f.assume("key_encoding", s.KeyEncoding)
 	f.assume("encoding", s.Encoding)
 	return f, nil
+}
+
+// describes reports whether a cell makes sense as a describing field. A column Expires or Encoding may also be the user's own.
+func describes(field string, cell []byte) bool {
+	f := fields{field: cell}
+	switch text, err := f.text(field); {
+	case err != nil:
+		return false
+	case text == "":
+		return true
+	case field == "expires":
+		return f.describe(&Value{}) == nil
+	case field == "content_type":
+		media, _, err := mime.ParseMediaType(text)
+		return err == nil && strings.Contains(media, "/")
+	case field == "content_encoding":
+		return slices.Contains([]string{"gzip", "deflate", "br", "zstd", "compress"}, text)
+	default:
+		return strings.HasSuffix(field, "encoding") && (text == "base64" || text == "utf-8")
+	}
 }
 
 // assume gives an optional field a text, if it has none.
@@ -83,7 +110,7 @@ func (s *source) adaptToStore(object []byte, f fields) {
 	}
 }
 
-// parse returns the key and the values of a record. They may share memory with text.
+// parse returns the key and the values of a record. They may share memory with text. After an error, the key is set if it was read.
 func (s *source) parse(text []byte) (r Record, err error) {
 	if !json.Valid(text) {
 		return r, fmt.Errorf("no JSON object: %w", json.Unmarshal(text, new(json.RawMessage)))
@@ -99,9 +126,7 @@ func (s *source) parse(text []byte) (r Record, err error) {
 	if f[s.KeyField] == nil {
 		return r, fmt.Errorf("field %q holds no key%s", s.KeyField, s.findKey(object))
 	}
-	if err := s.checkKey(f[s.KeyField]); err != nil {
-		return r, err
-	}
+	s.noteKey(f[s.KeyField])
 	if r.Key, err = f.key(s.KeyField); err != nil {
 		return r, err
 	}
@@ -119,7 +144,7 @@ func (s *source) parse(text []byte) (r Record, err error) {
 	}
 	for _, v := range r.Values {
 		if len(v.Bytes) > maxValue {
-			return Record{}, fmt.Errorf("the value has %d bytes; no node takes more than %d", len(v.Bytes), maxValue)
+			return r, fmt.Errorf("the value has %d bytes; no node takes more than %d", len(v.Bytes), maxValue)
 		}
 	}
 	return r, err

@@ -28,9 +28,10 @@ const (
 
 // params are the parameters that a group of operations has in common, beside those of the WriterOptions.
 type params struct {
-	read   client.Read
-	strong bool // the bucket is strong, and takes no w or dw
-	noTTL  bool
+	read     client.Read
+	strong   bool // the bucket is strong, and takes no w or dw
+	noTTL    bool
+	degraded bool // a degraded read is a result, and is not repeated
 	// final, if not nil, reports whether a failure is the result of its operation, although it may pass.
 	final func(*client.Problem) bool
 }
@@ -104,7 +105,7 @@ func (w *Writer) send(ops []client.Op, p params) ([]client.Result, error) {
 		var again []client.Op
 		for i, op := range ops {
 			err := failures[i]
-			if err == nil && op.Op == "get" && answers[i].Degraded {
+			if err == nil && op.Op == "get" && answers[i].Degraded && !p.degraded {
 				err = errDegraded
 			}
 			if err == nil || p.settles(op, err) {
@@ -232,7 +233,7 @@ func (w *Writer) single(ctx context.Context, op client.Op, p params) (r client.R
 	default:
 		opt.ContentType, opt.ContentEncoding, opt.IfNoneMatch = op.ContentType, op.ContentEncoding, op.IfNoneMatch
 		if !op.Expires.IsZero() {
-			opt.TTL = max(time.Until(op.Expires), time.Millisecond)
+			opt.TTL = max(time.Until(op.Expires)+time.Duration(w.clockAhead.Load()), time.Millisecond)
 		}
 		written, err = bucket.Put(ctx, op.Key, op.Value, opt)
 	}

@@ -30,6 +30,8 @@ type source struct {
 	Source
 	notes []string        // not yet shown
 	noted map[string]bool // topics that have a note
+	// cased maps a column such as Expires to the describing field that it stands for.
+	cased map[string]string
 }
 
 // note tells the user, once for each topic, of something in the input that is not stored as it stands.
@@ -154,7 +156,7 @@ func (s *source) missingField(head []byte) error {
 	cut := len(head) == sniffed && bytes.Count(head, []byte("}\n"))+bytes.Count(head, []byte("}\r")) == 0
 	switch {
 	case cut || bytes.Contains(head, []byte(`\u`)) || !utf8.Valid(head): // the name may come later, or be spelled otherwise
-	case !hasField(head, s.KeyField):
+	case !hasField(head, s.KeyField) && !hasField(head, unwrapped(s.KeyField)):
 		return fmt.Errorf("%s has no field %q; --key-field names another", s.Name, s.KeyField)
 	case !s.Raw && !hasField(head, s.ValueField) && !bytes.Contains(head, []byte(`"siblings"`)):
 		return fmt.Errorf("%s has no field %q; --value-field names another, --raw takes whole lines, and kv ls needs --values", s.Name, s.ValueField)

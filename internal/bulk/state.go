@@ -8,10 +8,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
-// state is what a run of an import leaves for the next one. It proves nothing about the keys, so each run reads the whole
-// input. The state lets a run recognise the writes that an earlier one had sent when it was stopped.
+// state is what a run of an import leaves for the next run into the same bucket.
 type state struct {
 	Format   int    `json:"format"`
 	Cluster  string `json:"cluster"` // its id; empty if an early release wrote the file
@@ -19,32 +19,63 @@ type state struct {
 	Source   string `json:"source"`   // random; part of each Idempotency-Key
 	Through  int64  `json:"through"`  // all records up to this one have had a result
 	Complete bool   `json:"complete"` // no write was under way at the end
+	// Reused says that the import began anew under this Source. A node may then remember a write that has to be done again.
+	Reused   bool     `json:"reused,omitempty"`
+	Finished finished `json:"finished,omitzero"` // release 0.4 wrote none
+
+	// Others are the states of imports of the same file into other buckets or clusters, with the latest first.
+	Others []state `json:"others,omitempty"`
 }
 
-// maxState bounds the file. Earlier releases wrote more fields.
-const maxState = 16 << 20
+const (
+	maxState  = 256 << 20 // bytes of the file
+	maxOthers = 100
+)
 
-// readState returns the state of an unfinished run into the same bucket, or else a new state.
+// readState returns the state of the last run into the same bucket, or else a new state. resumed says that this run was stopped.
 func readState(c ImportOptions) (st state, resumed bool, err error) {
-	fresh := state{Format: 1, Cluster: c.Cluster, Bucket: c.Bucket, Source: rand.Text()}
-	if c.State == "" || c.Restart {
-		return fresh, false, nil
+	st = state{Format: 1, Cluster: c.Cluster, Bucket: c.Bucket}
+	all, err := readStates(c.State)
+	if err != nil && !c.Restart {
+		return st, false, err
 	}
-	f, err := os.Open(c.State)
+	same := func(s state) bool { return s.Cluster == c.Cluster && s.Bucket == c.Bucket }
+	if i := slices.IndexFunc(all, same); i >= 0 && !c.Restart {
+		st, resumed = all[i], !all[i].Complete
+	}
+	if !resumed {
+		st.Source, st.Through, st.Complete, st.Reused = rand.Text(), 0, false, false
+	}
+	all = slices.DeleteFunc(all, same)
+	st.Others = all[:min(len(all), maxOthers)]
+	return st, resumed, nil
+}
+
+// readStates returns all states in a file, with the latest first.
+func readStates(path string) ([]state, error) {
+	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return fresh, false, nil
+		return nil, nil
 	}
 	if err != nil {
-		return st, false, fmt.Errorf("--state: %w", err)
+		return nil, fmt.Errorf("--state: %w", err)
 	}
 	defer f.Close()
-	if err := json.NewDecoder(io.LimitReader(f, maxState)).Decode(&st); err != nil || st.Format != 1 {
-		return st, false, fmt.Errorf("--state: %s is no progress of a load; remove it or use --restart", c.State)
+	var file struct {
+		state
+		finished       // releases up to 0.3 wrote these fields beside the others
+		Lines    int64 `json:"lines"`
 	}
-	if st.Complete || st.Bucket != c.Bucket || st.Cluster != c.Cluster {
-		return fresh, false, nil
+	if err := json.NewDecoder(io.LimitReader(f, maxState)).Decode(&file); err != nil || file.Format != 1 {
+		return nil, fmt.Errorf("--state: %s is no progress of a load; remove it or use --restart", path)
 	}
-	return st, true, nil
+	if file.Fields != "" {
+		file.Records = file.Through
+		file.Finished, file.Complete = file.finished, file.Complete && file.Through == file.Lines
+	}
+	all := append([]state{file.state}, file.Others...)
+	all[0].Others = nil
+	return all, nil
 }
 
 // write stores the state so that it survives a crash at any moment.

@@ -54,6 +54,18 @@ func (s *source) columns(r row) []string {
 	return names
 }
 
+// casedColumns finds the columns that spell a describing field in another letter case.
+func (s *source) casedColumns(names []string) map[string]string {
+	cased := map[string]string{}
+	for _, field := range describing {
+		like := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !strings.EqualFold(name, field) })
+		if len(like) == 1 && !slices.Contains([]string{field, s.KeyField, s.ValueField}, like[0]) {
+			cased[like[0]] = field
+		}
+	}
+	return cased
+}
+
 // tableReader turns the rows under a header into JSON objects whose fields are strings.
 type tableReader struct {
 	*source
@@ -86,6 +98,7 @@ func (s *source) newTableReader(lines *lineReader, h header) (*tableReader, erro
 		s.note("title", "line %d is the header; the lines above it are not stored", r.line)
 	}
 	t.names = s.columns(r)
+	s.cased = s.casedColumns(t.names)
 	t.key, t.rows.maxCells = slices.Index(t.names, s.KeyField), len(t.names)
 	t.padded = r.count > 1 && !slices.ContainsFunc(r.cells[1:], func(c cell) bool { return c.quoted || !bytes.HasPrefix(c.text, []byte(" ")) })
 	if err := t.checkHeader(r); err != nil {

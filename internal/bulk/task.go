@@ -29,9 +29,10 @@ type task struct {
 	repeated *client.Result // the acknowledgement that made the record start over; nil: none
 	existing Existing       // what this record does with existing values; see choose
 
-	read    bool             // the key was read in this step
-	held    []client.Sibling // live values that the read found
-	context string           // of the read
+	read      bool             // the key was read in this step
+	held      []client.Sibling // live values that the read found
+	context   string           // of the read
+	conflicts bool             // the write only asks whether a node remembers it; otherwise the record is refused
 }
 
 func newTask(r Record, hash uint64) *task {
@@ -62,7 +63,7 @@ func (w *Writer) writeBatch(batch []*task) error {
 		return err
 	}
 	if slices.ContainsFunc(batch, (*task).expires) {
-		if err := w.checkClock(); err != nil {
+		if err := w.checkClock(batch); err != nil {
 			return err
 		}
 	}
@@ -104,7 +105,7 @@ func (w *Writer) readStep(kind bucketKind, batch []*task) error {
 	var tasks []*task
 	var ops []client.Op
 	for _, t := range batch {
-		t.held, t.context = nil, ""
+		t.held, t.context, t.conflicts = nil, "", false
 		if t.read = w.needsRead(kind, t); t.read {
 			tasks, ops = append(tasks, t), append(ops, client.Op{Op: "get", Bucket: t.Bucket, Key: t.Key})
 		}
@@ -168,7 +169,7 @@ func (w *Writer) choose(kind bucketKind, t *task) Existing {
 	switch {
 	case existing != AddMissing && existing != NoSiblings:
 		return existing
-	case kind.typed: // a read does not show whether an equal value has the bucket's type yet
+	case kind.typeName != "": // a read does not show whether an equal value has the bucket's type yet
 		return Replace
 	case kind.overwrites && t.holdsOther(), !t.holdsOther() && t.holdsOtherExpiry(w.opt.NoTTL || kind.noTTL):
 		return Replace
@@ -217,6 +218,8 @@ func (w *Writer) write(tasks []*task, ops []client.Op, p params) error {
 	for i, r := range results {
 		t := tasks[i]
 		switch {
+		case t.Once && keyReused(r): // the earlier run's write had another context
+			t.result.Outcome = max(t.result.Outcome, Unchanged)
 		case t.mustStartOver(ops[i], r):
 			t.ID, t.named, t.Resent, t.step, t.result = client.NewIdempotencyKey(), false, false, 0, Result{}
 			if r.Repeated {
@@ -227,6 +230,8 @@ func (w *Writer) write(tasks []*task, ops []client.Op, p params) error {
 			if r.SiblingCount > 1 && !t.read {
 				w.mustRead.Store(true)
 			}
+		case r.Status == http.StatusPreconditionFailed && t.conflicts:
+			t.result.Outcome, t.result.Err = Refused, ErrOtherValue
 		case r.Status == http.StatusPreconditionFailed: // somebody else wrote the value
 			if t.result.Outcome = max(t.result.Outcome, Unchanged); len(t.held) == 0 {
 				t.step, t.result.Others = len(t.Values), true
@@ -249,11 +254,15 @@ func (t *task) stored(op client.Op, r client.Result) {
 
 // mustStartOver reports whether a node took op for a write of an earlier run, whose value the key may have lost since.
 func (t *task) mustStartOver(op client.Op, r client.Result) bool {
-	if !t.named || t.existing == Add {
+	if !t.named || t.Once || t.existing == Add {
 		return false
 	}
 	confirms := op.IfNoneMatch != "" && len(t.held) > 0 // the read has found the value
-	return r.Repeated && !confirms || r.Problem != nil && r.Problem.Type == "urn:dunlin:problem:idempotency-key-reused"
+	return r.Repeated && !confirms || keyReused(r)
+}
+
+func keyReused(r client.Result) bool {
+	return r.Problem != nil && r.Problem.Type == "urn:dunlin:problem:idempotency-key-reused"
 }
 
 // nextWrite returns the write of the present step, if one is needed.
@@ -276,6 +285,8 @@ func (t *task) nextWrite(kind bucketKind) (op client.Op, needed bool) {
 		// A node acknowledges this write only if the value was written under the same Idempotency-Key.
 		op.IfNoneMatch, t.result.Outcome = "*", max(t.result.Outcome, Unchanged)
 		return op, t.Resent && !kept
+	case t.existing == NoSiblings && t.result.Others && t.Once: // the other value may have replaced this record's
+		op.IfNoneMatch, t.conflicts, t.result.Others = "*", true, false
 	case t.existing == NoSiblings && t.result.Others:
 		t.result.Outcome, t.result.Err = Refused, ErrOtherValue
 		return op, false

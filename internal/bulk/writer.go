@@ -34,12 +34,14 @@ type Record struct {
 	Values      []Value // several become siblings; the newest is last
 
 	// ID names the record. The Idempotency-Keys of its writes are made from it, so a write of an earlier run that arrives
-	// late is not doubled. A node that remembers the ID proves nothing about the key: the Writer then reads the key
+	// late is not doubled. A node that remembers the ID proves nothing about the key: without Once, the Writer then reads the key
 	// again, and writes what it lacks under a new ID. Empty: the Writer makes one.
 	ID string
 	// Resent says that an earlier run may have sent the record under this ID, and got no answer. If the key holds the
 	// value already, the Writer repeats that run's write, to have it acknowledged.
 	Resent bool
+	// Once says that a write which a node remembers under this ID is done, whatever the key holds now.
+	Once bool
 	// Done, if not nil, receives the result. Calls for different keys are concurrent. An error stops the Writer.
 	Done func(Result) error
 }
@@ -116,6 +118,7 @@ type WriterOptions struct {
 	GiveUp      time.Duration // how long to repeat a failing operation; 0: two minutes
 	Concurrency int           // requests at once; 0: 8
 	OnRetry     func(error)   // called, concurrently, for each operation that the Writer repeats
+	Note        func(string)  // called, concurrently, with a sentence about a lesser way in which the Writer goes on
 }
 
 // Writer writes records in batches. Write, Flush and Close must be called from one goroutine.
@@ -130,7 +133,9 @@ type Writer struct {
 	running sync.WaitGroup
 	held    *semaphore.Weighted // bytes of unfinished records
 
-	checkClock func() error // asks once
+	clock      func() error // asks once
+	clockAhead atomic.Int64 // of this machine, in nanoseconds, if it exceeds ClockMargin
+	noted      sync.Map     // the sentences that opt.Note has got
 
 	kindsMu sync.Mutex
 	kinds   map[string]bucketKind
@@ -150,9 +155,7 @@ func NewWriter(ctx context.Context, c *client.Client, opt WriterOptions) *Writer
 	w := &Writer{client: c, opt: opt, seed: maphash.MakeSeed(), held: semaphore.NewWeighted(heldBytes)}
 	w.kinds = map[string]bucketKind{}
 	w.ctx, w.stop = context.WithCancelCause(ctx)
-	w.checkClock = sync.OnceValue(func() error {
-		return w.persist("values that expire", func(ctx context.Context) error { return CheckClock(ctx, c) })
-	})
+	w.clock = sync.OnceValue(w.askClock)
 	if opt.Empty {
 		w.written = newKeyFilter()
 	}
@@ -171,7 +174,7 @@ func (w *Writer) Write(ctx context.Context, r Record) error {
 	if err := context.Cause(w.ctx); err != nil {
 		return err
 	}
-	t := newTask(r, maphash.Comparable(w.seed, [2]string{r.Bucket, r.Key}))
+	t := newTask(r, w.hashOf(r))
 	if err := w.held.Acquire(ctx, t.weight); err != nil {
 		return err
 	}
@@ -181,6 +184,24 @@ func (w *Writer) Write(ctx context.Context, r Record) error {
 	case <-ctx.Done():
 		w.held.Release(t.weight)
 		return ctx.Err()
+	}
+}
+
+func (w *Writer) hashOf(r Record) uint64 {
+	return maphash.Comparable(w.seed, [2]string{r.Bucket, r.Key})
+}
+
+// skip takes a record that an earlier run has written, so that later records of its key join it.
+func (w *Writer) skip(r Record) {
+	if len(r.Values) > 0 {
+		w.accept(&task{Record: r, hash: w.hashOf(r)})
+	}
+}
+
+// note gives a sentence to opt.Note, once.
+func (w *Writer) note(text string) {
+	if _, given := w.noted.LoadOrStore(text, true); !given && w.opt.Note != nil {
+		w.opt.Note(text)
 	}
 }
 
