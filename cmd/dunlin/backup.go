@@ -41,7 +41,7 @@ type backupSave struct {
 	R         string `name:"r" placeholder:"1..N|one|local|quorum|all" help:"Replicas to hear for each key. Default: quorum, or local with several regions."`
 	Restart   bool   `help:"Discard an unfinished backup instead of continuing it."`
 	Keep      *int   `placeholder:"N" help:"PLACE is a directory or an S3 path: add a dated backup, and keep the last N. For scheduled jobs."`
-	Partial   bool   `help:"Accept that the token may not read all buckets and the users."`
+	Partial   bool   `help:"Print no note if the token may not read all buckets and the users."`
 	Force     bool   `help:"Accept an empty backup, and replace a file that holds more, or another cluster."`
 }
 
@@ -58,7 +58,7 @@ Writes during the backup may or may not be in it. With several regions, it reads
 asks, and may lack the latest writes of other regions; --r all includes them.
 
 The same command continues an interrupted backup, except in a pipe. A file gets its name after it was read again.
-With --keep, each run begins a new backup, and prints only errors unless it runs in a terminal.`
+With --keep, each run begins a new backup, and prints only problems unless it runs in a terminal.`
 }
 
 // spread connects to the cluster. Each request is repeated for about half a minute, which outlasts the restart of a node.
@@ -104,13 +104,13 @@ func (p *keyProgress) observer() backup.Observer {
 	}
 }
 
-// commandWords are taken for a mistyped command, not for the name of a file.
+// commandWords are names of files that may be meant as a command.
 var commandWords = []string{"help", "status", "show", "info", "check", "restore", "create", "prune", "latest", "newest"}
 
 // Run makes the backup.
 func (c *backupSave) Run(ctx context.Context, s *streams) error {
-	if _, err := os.Stat(c.Place); err != nil && slices.Contains(commandWords, c.Place) {
-		return fmt.Errorf("backup has no command %s, only save, verify and list; for a file of that name, write ./%[1]s", c.Place)
+	if _, err := os.Stat(c.Place); err != nil && c.Keep == nil && slices.Contains(commandWords, c.Place) {
+		fmt.Fprintf(s.err, "note: %s is taken as the name of a file; the commands of backup are save, verify and list\n", c.Place)
 	}
 	if c.Keep != nil {
 		return c.saveDated(ctx, s)
@@ -175,6 +175,7 @@ func (c *backupSave) saveDated(ctx context.Context, s *streams) error {
 	_, terminal := columns(s.err)
 	if !terminal {
 		progress.notes, opt.NoCount = io.Discard, true
+		opt.Warn = func(text string) { fmt.Fprintln(s.err, "note: "+oneLine(text)) }
 	}
 	res, err := backup.SaveDated(ctx, cluster, shelf, *c.Keep, opt)
 	progress.end()

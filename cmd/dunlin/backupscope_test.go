@@ -43,21 +43,17 @@ func TestNoLesserBackupReplacesAGoodOne(t *testing.T) {
 
 	good, _ := os.ReadFile("some")
 	for args, want := range map[string]string{
-		"some" + shop:              "would be partial",
-		"some" + reader:            "would be partial",
-		"some --partial" + shop:    "would lack bucket people",
-		"some --partial" + reader:  "would lack users",
-		"some --bucket orders":     "would lack bucket people",
-		"some --prefix 1":          `would lack keys that do not start with "1"`,
-		"some --r one":             "would lack the writes",
-		"some --restart" + other:   "another cluster",
-		"new --prefix typo":        `no key starts with "typo"`,
-		"new --partial" + nobody:   "may read no bucket",
-		". --keep 1 --prefix typo": `no key starts with "typo"`,
-		". --keep 1" + shop:        "would be partial",
-		". --keep 0":               "give 1 or more",
-		"list":                     "place",
-		"status":                   "no command status",
+		"some" + shop:             "would lack bucket people",
+		"some" + reader:           "would lack users",
+		"some" + nobody:           "some is kept",
+		"some --partial" + shop:   "would lack bucket people",
+		"some --partial" + reader: "would lack users",
+		"some --bucket orders":    "would lack bucket people",
+		"some --prefix 1":         `would lack keys that do not start with "1"`,
+		"some --r one":            "would lack the writes",
+		"some --restart" + other:  "another cluster",
+		". --keep 0":              "give 1 or more",
+		"list":                    "place",
 	} {
 		var said bytes.Buffer
 		code := run(t.Context(), strings.Fields("backup "+args), &streams{in: strings.NewReader(""), out: io.Discard, err: &said})
@@ -70,6 +66,45 @@ func TestNoLesserBackupReplacesAGoodOne(t *testing.T) {
 	command(t, "", "bucket rm people --yes", 0, "")
 	command(t, "", "backup some", 1, "no keys were found, although some holds some")
 	command(t, "", "backup some --force"+other, 0, "0 keys")
+}
+
+func TestABackupThatDestroysNothingIsMadeWithANote(t *testing.T) {
+	const secret = "a secret of some length"
+	t.Setenv("DUNLIN_URL", testnode.Start(t, func(c *config.Config) { c.Secret, c.Access = secret, "required" }).Endpoints()[0])
+	t.Setenv("DUNLIN_TOKEN", access.OperatorCredential(secret, time.Now()))
+	t.Chdir(t.TempDir())
+	token := func(args string) string {
+		return " --token " + strings.TrimSpace(command(t, "", "user add "+args, 0, "dnl_"))
+	}
+	shop, reader, nobody := token("shop --read orders,unused"), token("reader --read *"), token("nobody")
+	for _, step := range []struct {
+		args string
+		code int
+		want string
+	}{
+		{"kv put orders 1 x", 0, ""},
+		{"kv put queue 1 y", 0, ""},
+		{"bucket set unused ttl=1h", 0, ""},
+		{"backup nightly" + reader, 0, "note: the backup is partial (no users"},
+		{"backup nightly" + reader, 0, "2 keys"},
+		{"backup nightly --bucket orders", 1, "would lack bucket queue"},
+		{"backup shop" + shop, 0, "2 buckets"},
+		{"bucket rm unused --yes", 0, ""},
+		{"backup shop" + shop, 0, "1 bucket,"},
+		{"backup nothing" + nobody, 0, "note: the token may read no bucket"},
+		{"backup . --keep 1" + shop, 0, "note: the backup is partial"},
+		{"backup . --keep 1 --prefix typo", 0, `note: no key starts with "typo"`},
+		{"backup . --keep 1 --bucket queue", 0, ""},
+		{"backup scratch --bucket orders", 0, ""},
+		{"backup scratch --bucket queue", 0, "lacks bucket orders"},
+		{"bucket rm queue --yes", 0, ""},
+		{"backup scratch --bucket queue", 0, "note: no keys were found"},
+		{"backup . --keep 1 --bucket queue", 1, "no keys were found"},
+		{"backup scratch --prefix typo", 0, `note: no key starts with "typo"`},
+		{"backup latest", 0, "note: latest is taken as the name of a file"},
+	} {
+		command(t, "", step.args, step.code, step.want)
+	}
 }
 
 func TestTheNightlyJobIsQuietAndItsNewestBackupRestores(t *testing.T) {

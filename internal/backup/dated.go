@@ -107,6 +107,7 @@ func SaveDated(ctx context.Context, c *client.Client, shelf Shelf, keep int, opt
 	if s.earlier, err = predecessor(ctx, shelf, all, own, s.now.Cluster); err != nil {
 		return res, err
 	}
+	s.guarded = !s.now.selects() || slices.ContainsFunc(all, func(d dated) bool { return d.Finished && d.series == own.series })
 	leftovers := removeInterrupted(shelf, all) // first, because they may fill the disk
 	store, err := shelf.Create(ctx, own.Name)
 	if err != nil {
@@ -142,7 +143,7 @@ func predecessor(ctx context.Context, shelf Shelf, all []dated, own dated, clust
 		h, err := headOf(ctx, shelf, d.Name)
 		switch {
 		case err != nil && d.series == own.series:
-			return &head{Catalogue{Cluster: cluster}, shelf.Place(d.Name), true}, ctx.Err()
+			return &head{Catalogue: Catalogue{Cluster: cluster}, place: shelf.Place(d.Name), hasKeys: true}, ctx.Err()
 		case err != nil:
 		case d.series == own.series:
 			return h, nil

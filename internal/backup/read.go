@@ -77,9 +77,10 @@ func (e *DamageError) Error() string {
 }
 
 var (
-	errNoBackup   = errors.New("this is no backup of Dunlin; if it is packed or encrypted, pipe it through the program that undoes that")
-	errUnfinished = errors.New("the backup is unfinished, and the command that began it continues it")
-	errCut        = errors.New("cut off or missing: the backup is incomplete")
+	errNoBackup    = errors.New("this is no backup of Dunlin; if it is packed or encrypted, pipe it through the program that undoes that")
+	errUnfinished  = errors.New("the backup is unfinished, and the command that began it continues it")
+	errNoWholePart = errors.New("no part of the backup is whole")
+	errCut         = errors.New("cut off or missing: the backup is incomplete")
 )
 
 // fault is what is wrong with one part.
@@ -205,7 +206,7 @@ func scan(ctx context.Context, src Source, skipDamaged bool, visit func(part) er
 	case info.last.Part == 0 && !marked:
 		return info, errNoBackup
 	case info.last.Part == 0:
-		return info, fmt.Errorf("no part of the backup is whole: %v", info.Damages[0])
+		return info, fmt.Errorf("%w: %v", errNoWholePart, info.Damages[0])
 	}
 	err = checkSeal(ctx, src, info)
 	if g, ok := errors.AsType[gap](err); ok && skipDamaged {

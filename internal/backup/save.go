@@ -49,12 +49,14 @@ type SaveOptions struct {
 	R       string // replicas to hear for each key; "": a majority in the region of the nodes that are asked
 	Rate    int64  // bytes of values a second; 0: no limit
 	Restart bool   // discard an unfinished backup
-	Partial bool   // accept that the token may not read all buckets and the users
+	Partial bool   // do not warn if the token may not read all buckets and the users
 	Force   bool   // accept a backup without keys, and replace a file whatever it holds
 	NoCount bool   // do not count the keys, and do not call Begin
 	// Patience is how long to wait for a member without which the list of buckets may be incomplete, such as one that restarts.
 	Patience time.Duration
 	Observer
+	// Warn receives the notes that even a quiet job should show. nil: Note receives them.
+	Warn func(text string)
 
 	partBytes int // 0: the constant
 }
@@ -72,6 +74,7 @@ type saver struct {
 	now      Catalogue  // what a backup that begins now holds
 	earlier  *head      // the backup that this one replaces or follows; nil: none
 	replaces bool       // committing removes earlier
+	guarded  bool       // earlier must not give way to a backup that saves less
 	info     Info       // of the parts that are written
 	sizes    *sizeCheck // nil for a Store, which is checked when it is read again
 
@@ -82,7 +85,7 @@ type saver struct {
 // Save writes a backup of the cluster. If target is a Store, Save continues an unfinished backup in it, and reads all
 // parts again before it commits them. c should repeat failed requests for as long as the caller wants to wait.
 //
-// Save refuses a backup that is partial or empty by mistake, and one that would replace a file which holds more.
+// Save refuses to replace the file of another cluster, and to replace that of a whole cluster by less.
 // After an error that wraps ErrUnrestorable the backup is committed, unless it would have replaced a file.
 func Save(ctx context.Context, c *client.Client, target Target, opt SaveOptions) (Info, error) {
 	s, err := newSaver(ctx, c, opt)
@@ -93,7 +96,6 @@ func Save(ctx context.Context, c *client.Client, target Target, opt SaveOptions)
 		if err := s.checkReplaced(ctx, f.name); err != nil {
 			return Info{}, err
 		}
-		s.replaces = s.earlier != nil
 	}
 	return s.write(ctx, target)
 }
@@ -101,6 +103,9 @@ func Save(ctx context.Context, c *client.Client, target Target, opt SaveOptions)
 // newSaver finds out what the backup will hold.
 func newSaver(ctx context.Context, c *client.Client, opt SaveOptions) (s *saver, err error) {
 	opt.partBytes = cmp.Or(opt.partBytes, partBytes)
+	if opt.Warn == nil {
+		opt.Warn = opt.Note
+	}
 	s = &saver{SaveOptions: opt, client: c}
 	if s.packer, err = newPacker(); err != nil {
 		return nil, err
@@ -111,7 +116,8 @@ func newSaver(ctx context.Context, c *client.Client, opt SaveOptions) (s *saver,
 	if s.now, err = s.catalogue(ctx); err != nil {
 		return nil, err
 	}
-	return s, s.checkRights()
+	s.warnOfRights()
+	return s, nil
 }
 
 func (s *saver) write(ctx context.Context, target Target) (info Info, err error) {
@@ -179,6 +185,10 @@ func (s *saver) resume(ctx context.Context, store Store) error {
 			info.Rights = anonymous
 		}
 		if info.scope() != s.now.scope() {
+			if info.unchained() && s.sameCluster(info.head("")) && slices.Equal(info.Chosen, s.Buckets) && string(info.Prefix) == s.Prefix {
+				s.Note("beginning anew, because the unfinished backup does not record its token's rights and its --r")
+				return store.Truncate(ctx, 0, 0)
+			}
 			return errors.New("an unfinished backup of another cluster, token, --bucket, --prefix or --r is in the way; " +
 				"finish it, or give --restart to discard it")
 		}

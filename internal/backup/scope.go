@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 )
@@ -47,6 +46,9 @@ func (c Catalogue) scope() string {
 
 func (c Catalogue) hasAllBuckets() bool { return len(c.Chosen) == 0 && c.Rights != someBuckets }
 
+// selects reports whether --bucket or --prefix has chosen the keys.
+func (c Catalogue) selects() bool { return len(c.Chosen) > 0 || len(c.Prefix) > 0 }
+
 // lacks names something that old has saved and c does not save, or returns "".
 func (c Catalogue) lacks(old Catalogue) string {
 	for _, b := range old.Buckets {
@@ -68,8 +70,16 @@ func (c Catalogue) lacks(old Catalogue) string {
 // head is what the beginning of a backup shows.
 type head struct {
 	Catalogue
-	place   string
-	hasKeys bool
+	place     string
+	hasKeys   bool
+	unchained bool // as Info.unchained
+}
+
+// unchained reports whether the parts do not name their predecessors. Such a backup records neither Rights nor Minority.
+func (info *Info) unchained() bool { return info.last.Part > 1 && info.last.Previous == "" }
+
+func (info *Info) head(place string) *head {
+	return &head{Catalogue: info.Catalogue, place: place, hasKeys: info.Keys > 0, unchained: info.unchained()}
 }
 
 // readHead reads a backup up to its first keys.
@@ -77,60 +87,36 @@ func readHead(ctx context.Context, src Source, place string) (*head, error) {
 	enough := errors.New("enough")
 	info, err := scan(ctx, src, false, func(part) error { return enough })
 	if d, ok := errors.AsType[*DamageError](err); ok && d.Part > 1 {
-		return &head{info.Catalogue, place, true}, nil // the later parts may be whole
+		return &head{Catalogue: info.Catalogue, place: place, hasKeys: true}, nil // the later parts may be whole
 	}
 	if err != nil && !errors.Is(err, enough) {
 		return nil, err
 	}
-	return &head{info.Catalogue, place, info.Keys > 0}, nil
+	return info.head(place), nil
 }
 
-// checkRights refuses a backup that is partial although the user did not say so.
-func (s *saver) checkRights() error {
+// warnOfRights reports a backup that is partial although the user did not say so.
+func (s *saver) warnOfRights() {
 	if !s.Partial && (s.now.Rights == noUsers || s.now.Rights == someBuckets) {
-		return fmt.Errorf("the backup would be partial (%s); use the token of an admin of all buckets, or give --bucket or --partial",
-			s.now.Partial())
+		s.Warn(fmt.Sprintf("the backup is partial (%s), so dunlin status and the alert do not count it; "+
+			"use the token of an admin of all buckets, or give --partial to omit this note", s.now.Partial()))
 	}
-	return nil
-}
-
-// checkReplaced refuses to replace the backup at path by one of another cluster, or by one that saves less.
-// The caller holds the lock of the unfinished file, so no other job replaces the backup meanwhile.
-func (s *saver) checkReplaced(ctx context.Context, path string) error {
-	if info, err := os.Stat(path); s.Force || errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0 {
-		return nil
-	}
-	f, err := OpenFile(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	const advice = "name another file, or give --force to replace it"
-	if s.earlier, err = readHead(ctx, f, path); err != nil {
-		return fmt.Errorf("%s is kept, because it is not known what it holds: %v; %s", path, err, advice)
-	}
-	if s.earlier.Cluster != s.now.Cluster {
-		return fmt.Errorf("%s is kept, because it is the backup of another cluster; check --url, %s", path, advice)
-	}
-	if lost := s.now.lacks(s.earlier.Catalogue); lost != "" {
-		return fmt.Errorf("%s is kept, because the new backup would lack %s; %s", path, lost, advice)
-	}
-	return nil
 }
 
 var errEmpty = errors.New("give --force to make an empty backup")
 
-// checkEmpty refuses a backup without keys that an option has selected, or that follows one with keys.
+// checkEmpty refuses a backup without keys that would displace a guarded one with keys. It warns of other unexpected ones.
 func (s *saver) checkEmpty() error {
-	switch {
+	switch emptied := s.earlier != nil && s.earlier.hasKeys; {
 	case s.next.Total.Keys > 0 || s.Force:
-		return nil
-	case s.Prefix != "":
-		return fmt.Errorf("no key starts with %q; check --prefix, or %w", s.Prefix, errEmpty)
-	case s.now.Rights == someBuckets && len(s.now.Buckets) == 0:
-		return fmt.Errorf("the token may read no bucket; use another token, or %w", errEmpty)
-	case s.earlier != nil && s.earlier.hasKeys:
+	case emptied && s.guarded:
 		return fmt.Errorf("no keys were found, although %s holds some; check --url, restore that backup, or %w", s.earlier.place, errEmpty)
+	case s.Prefix != "":
+		s.Warn(fmt.Sprintf("no key starts with %q, so the backup is empty", s.Prefix))
+	case s.now.Rights == someBuckets && len(s.now.Buckets) == 0:
+		s.Warn("the token may read no bucket, so the backup is empty")
+	case emptied:
+		s.Warn(fmt.Sprintf("no keys were found, although the earlier backup %s had some", s.earlier.place))
 	}
 	return nil
 }
