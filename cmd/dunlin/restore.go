@@ -28,8 +28,8 @@ func (restoreCmd) Help() string {
 	return `The whole backup is checked before the first write; one from a pipe is copied to a temporary file for that. Empty
 buckets get their properties first. The cluster may have any number of nodes.
 
-Exit code 0 means that all keys and properties are restored, except for the keys that were kept. Otherwise the command
-restores what it can, and names the rest. --existing keep continues it. No restore deletes keys that the backup lacks.`
+Exit code 0 means that all keys and properties are restored, except for kept keys and what a note names. Otherwise the
+command restores what it can, and names the rest. --existing keep continues it. No restore deletes keys that the backup lacks.`
 }
 
 // Validate refuses an empty name. An unset shell variable would otherwise choose all buckets, or the live one.
@@ -143,6 +143,10 @@ func (c *restoreCmd) problems(res backup.Restored, err error) (problems []error)
 	switch {
 	case err != nil && c.DryRun:
 		problems = append(problems, plain(err))
+	case errors.Is(err, backup.ErrRemoved) && c.Existing == "keep":
+		problems = append(problems, fmt.Errorf("%w; restore another one with --existing keep", err))
+	case errors.Is(err, backup.ErrRemoved):
+		problems = append(problems, fmt.Errorf("%w; restore another one with --existing replace", err))
 	case err != nil:
 		problems = append(problems, fmt.Errorf("%w; %s continues the restore", plain(err), again))
 	}

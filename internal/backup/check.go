@@ -38,7 +38,7 @@ func Check(ctx context.Context, src Source) (Info, error) {
 		}
 		return nil
 	})
-	return info, cmp.Or(err, sizes.err())
+	return info, cmp.Or(aboutRemoval(ctx, src, err), sizes.err())
 }
 
 // sizeCheck finds the keys that no restore can write.

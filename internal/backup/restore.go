@@ -62,7 +62,7 @@ type RestoredBucket struct {
 	Counts
 	// Unfinished says why the restore has left out the bucket, or its remaining keys. Another run may complete it.
 	Unfinished error
-	// Differs names the properties that are not those of the backup.
+	// Differs names the properties of the backup that the bucket lacks. Other differences get a note.
 	Differs error
 }
 
@@ -89,9 +89,10 @@ type restorer struct {
 	pace     pacer
 	done     Totals // of the keys that the second reading has passed
 
-	mu     sync.Mutex // guards the counts of the targets, and sample
-	result Restored
-	sample []shaped // of the present part, to be read back
+	mu      sync.Mutex // guards the counts of the targets, sample and unheard
+	result  Restored
+	sample  []shaped // of the present part, to be read back
+	unheard []shaped // of the present part, to be written without a replica that does not answer
 }
 
 // Restore checks the whole backup, and then writes its properties, keys and users to the cluster. A bucket that cannot be
@@ -101,7 +102,7 @@ func Restore(ctx context.Context, c *client.Client, src Source, opt RestoreOptio
 	var held summary
 	info, err := scan(ctx, src, opt.SkipDamaged, func(p part) error { return r.records(p, held.add) })
 	if err != nil {
-		return r.result, err
+		return r.result, aboutRemoval(ctx, src, err)
 	}
 	r.result.Damages, r.result.Lost = info.Damages, info.last.Total.Keys-info.Keys
 	targets, err := r.check(ctx, info.Catalogue, held)
@@ -114,6 +115,9 @@ func Restore(ctx context.Context, c *client.Client, src Source, opt RestoreOptio
 		if t.untyped > 0 {
 			r.Note(fmt.Sprintf("bucket %s: %d of its keys hold plain values, which are older than the type %s or do not fit it; "+
 				"they read as before, and take changes after a PUT", t.Name, t.untyped, t.have["type"]))
+		}
+		if t.unheard {
+			r.Note(fmt.Sprintf("bucket %s: a replica does not answer; if it alone holds a value of a restored key, that value may be lost", t.Name))
 		}
 		r.result.add(t.Counts)
 		r.result.Buckets = append(r.result.Buckets, t.RestoredBucket)
@@ -131,7 +135,7 @@ func (r *restorer) check(ctx context.Context, cat Catalogue, held summary) ([]*t
 		r.Note("the backup is partial: " + reason)
 	}
 	if held.keys == 0 && r.Prefix != "" && len(r.result.Damages) == 0 {
-		return nil, fmt.Errorf("--prefix: no key in the backup starts with %q; check the prefix", r.Prefix)
+		r.Note(fmt.Sprintf("no key in the backup starts with %q; check --prefix", r.Prefix))
 	}
 	if _, r.majority, err = majorityOf(ctx, r.client); err != nil {
 		return nil, err
@@ -175,9 +179,9 @@ func (r *restorer) write(ctx context.Context, src Source, info Info, targets []*
 	r.closeWriters()
 	switch {
 	case err != nil:
-		return err
+		return aboutRemoval(ctx, src, err)
 	case r.done.Keys != total:
-		return errReplaced
+		return aboutRemoval(ctx, src, errReplaced)
 	case r.Users:
 		return r.restoreUsers(ctx, info.Users)
 	}

@@ -55,33 +55,28 @@ func mustRestore(t *testing.T, c *client.Client, src Source, opt RestoreOptions)
 	return res
 }
 
-func TestOtherPropertiesAreNeverASuccess(t *testing.T) {
+func TestMissingPropertiesAreNeverASuccess(t *testing.T) {
 	c := testnode.Start(t, withStrongBuckets)
 	for name, p := range map[string]client.Properties{
-		"cache": {"conflict": "lww", "ttl": "24h"}, "locks": {"consistency": "strong"}, "views": {"type": "counter"}, "plain": {},
+		"cache": {"conflict": "lww", "ttl": "24h"}, "locks": {"consistency": "strong"}, "views": {"type": "counter"},
 	} {
 		put(t, configure(t, c, name, p), "k", "1", client.Write{ContentType: "application/json"})
 	}
 	saved := save(t, c)
 	for i, tc := range []struct {
 		from     string
-		has      client.Properties
 		used     string // what became of a key before the restore
 		existing Existing
 		keys     int64
 		want     string
 	}{
-		{"cache", nil, "written", Replace, 1, "dunlin bucket set b0 conflict=lww ttl=24h0m0s, or give --accept-properties"},
-		{"locks", nil, "written", Keep, 0, "b1 unfinished: it has consistency=none, and the backup has consistency=strong"},
-		{"locks", nil, "deleted", Refuse, 0, "has, or had, keys"},
-		{"views", nil, "written", Keep, 0, "dunlin bucket set b3 type=counter"},
-		{"plain", client.Properties{"ttl": "1h"}, "", Refuse, 1, "dunlin bucket set b4 ttl=,"},
-		{"cache", client.Properties{"ttl": "1h"}, "", Keep, 1, "has ttl=1h0m0s, and the backup has ttl=24h0m0s"},
+		{"cache", "written", Replace, 1, "dunlin bucket set b0 conflict=lww ttl=24h0m0s, or give --accept-properties"},
+		{"locks", "written", Keep, 0, "b1 unfinished: it has consistency=none, and the backup has consistency=strong"},
+		{"locks", "deleted", Refuse, 0, "has, or had, keys"},
+		{"views", "written", Keep, 0, "dunlin bucket set b3 type=counter"},
 	} {
-		b := configure(t, c, fmt.Sprint("b", i), tc.has)
-		if tc.used != "" {
-			put(t, b, "early", "v", client.Write{})
-		}
+		b := c.Bucket(fmt.Sprint("b", i))
+		put(t, b, "early", "v", client.Write{})
 		if tc.used == "deleted" {
 			must(b.Delete(t.Context(), "early", client.Write{}))
 		}
@@ -91,12 +86,33 @@ func TestOtherPropertiesAreNeverASuccess(t *testing.T) {
 		if err != nil || res.Keys != tc.keys || !strings.Contains(shortfalls(res), tc.want) {
 			t.Errorf("case %d: %d keys, %v, %s", i, res.Keys, err, shortfalls(res))
 		}
-		if after := must(b.Properties(t.Context())); after["ttl"] != before["ttl"] || tc.used != "" && !cmp.Equal(before, after) {
+		if after := must(b.Properties(t.Context())); !cmp.Equal(before, after) {
 			t.Errorf("case %d: the properties have changed to %v", i, after)
 		}
 		opt.Existing, opt.AcceptProperties = Keep, true
 		if res := mustRestore(t, c, saved, opt); res.Keys != 1-tc.keys {
 			t.Errorf("case %d: accepted: %d keys", i, res.Keys)
+		}
+	}
+}
+
+func TestPropertiesThatSomebodyHasSetGetANote(t *testing.T) {
+	c := testnode.Start(t)
+	saved := written([]Bucket{{Name: "cache", Properties: client.Properties{"ttl": "24h0m0s"}}, {Name: "plain"}},
+		jsonKey("cache", "k", "1"), jsonKey("plain", "k", "1"))
+	for want, opt := range map[string]RestoreOptions{
+		"has ttl=1h0m0s, and the backup has ttl=none":    {Buckets: []string{"plain"}, Into: "copy"},
+		"has ttl=1h0m0s, and the backup has ttl=24h0m0s": {Buckets: []string{"cache"}, Into: "cache", Existing: Keep},
+	} {
+		b := configure(t, c, opt.Into, client.Properties{"ttl": "1h"})
+		for _, opt.Existing = range []Existing{opt.Existing, Replace} {
+			res, notes, err := restore(t, c, saved, opt)
+			if err != nil || res.Keys != 1 || shortfalls(res) != "" || !strings.Contains(fmt.Sprint(notes), want) {
+				t.Errorf("%+v, %q, %v", res, notes, err)
+			}
+		}
+		if p := must(b.Properties(t.Context())); p["ttl"] != "1h0m0s" {
+			t.Errorf("the properties have changed to %v", p)
 		}
 	}
 }
@@ -144,9 +160,9 @@ func TestTooFewMembersCostOnlyTheNumberOfReplicas(t *testing.T) {
 	c := testnode.Start(t)
 	saved := written([]Bucket{{Name: "b", Properties: client.Properties{"n": 5, "ttl": "1h0m0s"}}}, jsonKey("b", "k", "1"))
 	for _, dry := range []bool{true, false} {
-		res, _, err := restore(t, c, saved, RestoreOptions{DryRun: dry})
+		res, notes, err := restore(t, c, saved, RestoreOptions{DryRun: dry})
 		if err != nil || res.Keys != 1 || Describe(res.Buckets[0].Set) != "ttl=1h0m0s" ||
-			!strings.Contains(shortfalls(res), "the backup has n=5") {
+			shortfalls(res) != "" || !strings.Contains(fmt.Sprint(notes), "the backup has n=5") {
 			t.Errorf("dry=%t: %+v, %v", dry, res, err)
 		}
 	}
@@ -274,8 +290,10 @@ func TestARestoreSaysWhatTheBackupLacks(t *testing.T) {
 	if text := strings.Join(notes, "\n"); err != nil || !strings.Contains(text, "partial") || !strings.Contains(text, `"user/1"`) {
 		t.Errorf("%q, %v", notes, err)
 	}
-	_, _, err = restore(t, c, memory(saved.Bytes()), RestoreOptions{Into: "other", Prefix: "usr/"})
-	wantError(t, err, `no key in the backup starts with "usr/"`)
+	_, notes, err = restore(t, c, memory(saved.Bytes()), RestoreOptions{Into: "other", Prefix: "usr/"})
+	if err != nil || !strings.Contains(fmt.Sprint(notes), `no key in the backup starts with "usr/"`) {
+		t.Errorf("%q, %v", notes, err)
+	}
 }
 
 // One replica alone holds a key, as after a write with w=1. Only a listing that hears all replicas shows it.

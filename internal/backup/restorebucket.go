@@ -24,6 +24,7 @@ type target struct {
 	have    client.Properties // in the cluster
 	inUse   bool              // it holds keys, or may
 	untyped int64             // keys whose values are restored past the bucket's type
+	unheard bool              // a key was written as form.unheard
 }
 
 func (t *target) strong() bool { return t.have["consistency"] == "strong" }
@@ -144,9 +145,21 @@ func (r *restorer) compare(t *target, why string) {
 		r.Note("bucket " + t.Name + " " + text)
 	case lacking["consistency"] != nil || lacking["type"] != nil:
 		t.Unfinished = fmt.Errorf("it %s; %s, or give --accept-properties", text, cure)
-	default:
+	case hasFixedDefault(has):
 		t.Differs = fmt.Errorf("bucket %s %s; %s, or give --accept-properties", t.Name, text, cure)
+	default: // somebody has chosen these properties, or they depend on the cluster
+		r.Note(fmt.Sprintf("bucket %s %s; to change that: %s", t.Name, text, cure))
 	}
+}
+
+// hasFixedDefault reports whether one of the properties has its value from fixedDefaults.
+func hasFixedDefault(p client.Properties) bool {
+	for name, value := range p {
+		if unset, ok := fixedDefaults[name]; ok && value == unset {
+			return true
+		}
+	}
+	return false
 }
 
 // spell is Describe with a word for nil.
@@ -161,7 +174,7 @@ func spell(p client.Properties, none string) string {
 }
 
 // giveProperties sets the properties of the backup that an empty bucket lacks. It resets none, and with Keep it changes none that
-// somebody has set. refusal is why the cluster will never take one of them. After err, a later run may succeed.
+// somebody has set. refusal is why the cluster does not take one of them. After err, a later run may succeed.
 func (r *restorer) giveProperties(ctx context.Context, t *target) (refusal, err error) {
 	change := differing(t.want, t.have)
 	if r.Existing == Keep && len(change) > 0 {
@@ -174,9 +187,13 @@ func (r *restorer) giveProperties(ctx context.Context, t *target) (refusal, err 
 			delete(change, name)
 		}
 	}
+	if down := r.down(); len(down) > 0 && change["n"] != nil { // a bucket can get its n later, and r and w depend on n
+		refusal = fmt.Errorf("a change of n needs every member; start %s", strings.Join(down, ", "))
+		maps.DeleteFunc(change, func(name string, _ any) bool { return name == "n" || name == "r" || name == "w" })
+	}
 	t.Set = client.Properties{}
 	if err := r.set(ctx, t, change); err == nil || !lasting(err) {
-		return nil, err
+		return refusal, err
 	}
 	for _, name := range slices.Sorted(maps.Keys(change)) {
 		if err := r.set(ctx, t, client.Properties{name: change[name]}); lasting(err) {
@@ -196,7 +213,7 @@ func (r *restorer) set(ctx context.Context, t *target, change client.Properties)
 		err = errFewMembers
 	case !r.DryRun:
 		err = SetProperties(ctx, r.client, r.client.Bucket(t.Name), change)
-	case len(down) > 0 && (n > 0 || change["consistency"] != nil):
+	case len(down) > 0 && change["consistency"] != nil:
 		err = fmt.Errorf("that needs every member; start %s", strings.Join(down, ", "))
 	}
 	if err != nil {

@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -73,15 +74,11 @@ func TestAWrongClockRefusesARestoreOfValuesThatExpire(t *testing.T) {
 	mustRestore(t, ahead, saved, RestoreOptions{Prefix: "lasting"})
 }
 
-// The proxy answers as a cluster with a member down. No key of the bucket pair has a majority.
-func TestADryRunForeseesTheRefusalsWhileAMemberIsDown(t *testing.T) {
-	tier.Heavy(t)
-	t.Parallel() // it mostly waits
-	const unavailable = `{"type":"urn:dunlin:problem:quorum-unavailable","status":503,"retryable":true}`
-	c := testnode.Start(t)
-	lww := client.Properties{"conflict": "lww", "w": 1}
-	put(t, configure(t, c, "used", lww), "held", "2", client.Write{})
-	down := throughProxy(t, c, func(w http.ResponseWriter, r *http.Request, body []byte) bool {
+const unavailable = `{"type":"urn:dunlin:problem:quorum-unavailable","status":503,"retryable":true}`
+
+// withMemberDown answers as a cluster with a member down. No key of the bucket pair has a majority.
+func withMemberDown(t *testing.T, c *client.Client) *client.Client {
+	return throughProxy(t, c, func(w http.ResponseWriter, r *http.Request, body []byte) bool {
 		w.Header().Set("Dunlin-Node", "n1")
 		switch q := r.URL.Query(); {
 		case r.URL.Path == "/cluster/members":
@@ -98,6 +95,15 @@ func TestADryRunForeseesTheRefusalsWhileAMemberIsDown(t *testing.T) {
 		}
 		return true
 	})
+}
+
+func TestADryRunForeseesTheRefusalsWhileAMemberIsDown(t *testing.T) {
+	tier.Heavy(t)
+	t.Parallel() // it mostly waits
+	c := testnode.Start(t)
+	lww := client.Properties{"conflict": "lww", "w": 1}
+	put(t, configure(t, c, "used", lww), "held", "2", client.Write{})
+	down := withMemberDown(t, c)
 	saved := written([]Bucket{{Name: "new", Properties: lww}, {Name: "pair"}, {Name: "used", Properties: lww}},
 		jsonKey("new", "k", "1"), jsonKey("pair", "k", "1"), jsonKey("used", "absent", "1"), jsonKey("used", "held", "1"))
 	for _, dry := range []bool{true, false} {
@@ -107,6 +113,36 @@ func TestADryRunForeseesTheRefusalsWhileAMemberIsDown(t *testing.T) {
 		})
 		if cancel(); err != nil || res.Counts != (Counts{Kept: 1, Failed: 3}) {
 			t.Errorf("dry=%t: %+v, %v", dry, res, err)
+		}
+	}
+}
+
+func TestEmptyBucketsWithSmallQuorumsAreRestoredWhileAMemberIsDown(t *testing.T) {
+	c := testnode.Start(t)
+	saved := written([]Bucket{
+		{Name: "last", Properties: client.Properties{"conflict": "lww", "w": 1}},
+		{Name: "two", Properties: client.Properties{"n": 2, "r": 1, "w": 1, "ttl": "1h0m0s"}},
+	}, jsonKey("last", "k", "1"), jsonKey("two", "k", "1"))
+	for _, dry := range []bool{true, false} {
+		res, notes, err := restore(t, withMemberDown(t, c), saved, RestoreOptions{DryRun: dry})
+		if err != nil || res.Keys != 2 || res.Failed > 0 || shortfalls(res) != "" || Describe(res.Buckets[1].Set) != "ttl=1h0m0s" {
+			t.Fatalf("dry=%t: %+v, %v", dry, res, err)
+		}
+		if len(notes) != 2 || !strings.Contains(notes[0], "bucket set two n=2 r=1 w=1") || !strings.Contains(notes[1], "does not answer") {
+			t.Errorf("dry=%t: %q", dry, notes)
+		}
+	}
+}
+
+func TestARestoreSaysThatItsBackupWasRemoved(t *testing.T) {
+	shelf := must(S3Shelf(t.Context(), "s3://backups/nightly", fakeS3(t)))
+	must(Save(t.Context(), filled(t), must(shelf.Create(t.Context(), "b")), saveOptions()))
+	src := must(shelf.Open(t.Context(), "b"))
+	opt := RestoreOptions{Existing: Refuse, Observer: observe(new([]string))}
+	opt.Progress = func(Totals) { must(0, shelf.Remove(t.Context(), "b")) }
+	for _, begun := range []bool{true, false} {
+		if res, err := Restore(t.Context(), testnode.Start(t), src, opt); res.Begun != begun || !errors.Is(err, ErrRemoved) {
+			t.Errorf("%+v, %v", res, err)
 		}
 	}
 }

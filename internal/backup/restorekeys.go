@@ -40,7 +40,7 @@ func (r *restorer) restorePart(ctx context.Context, p part) error {
 		r.closeWriters() // an error stops a writer for good
 		err = r.abandon(ctx, t, err)
 	}
-	r.sample, r.done.Keys = nil, keys
+	r.sample, r.unheard, r.done.Keys = nil, nil, keys
 	r.Progress(r.done)
 	return err
 }
@@ -58,13 +58,7 @@ func inParallel[T any](ctx context.Context, items []T, do func(context.Context, 
 func (r *restorer) writeRecords(ctx context.Context, t *target, records []bulk.Record) error {
 	for _, record := range records {
 		s := t.shape(record)
-		// The records get no fixed IDs: a node would take a second restore of a key for a repetition of the first, and ignore it.
-		queued := s.Record
-		queued.Done = func(res bulk.Result) error {
-			r.count(t, s, res)
-			return nil
-		}
-		if err := r.writer(ctx, s.form).Write(ctx, queued); err != nil {
+		if err := r.queue(ctx, t, s); err != nil {
 			return err
 		}
 		r.done.Keys++
@@ -74,6 +68,30 @@ func (r *restorer) writeRecords(ctx context.Context, t *target, records []bulk.R
 			return err
 		}
 	}
+	if err := r.flush(); err != nil {
+		return err
+	}
+	for _, s := range r.unheard {
+		s.unheard = true
+		if err := r.queue(ctx, t, s); err != nil {
+			return err
+		}
+	}
+	return r.flush()
+}
+
+// queue passes a record to its writer.
+// The record gets no fixed ID: a node would take a second restore of a key for a repetition of the first, and ignore it.
+func (r *restorer) queue(ctx context.Context, t *target, s shaped) error {
+	queued := s.Record
+	queued.Done = func(res bulk.Result) error {
+		r.count(t, s, res)
+		return nil
+	}
+	return r.writer(ctx, s.form).Write(ctx, queued)
+}
+
+func (r *restorer) flush() error {
 	for _, w := range r.writers {
 		if err := w.Flush(); err != nil {
 			return err
@@ -91,6 +109,9 @@ func (r *restorer) writer(ctx context.Context, f form) *bulk.Writer {
 		}
 		if r.Existing == Replace {
 			opt.Existing = bulk.Replace
+		}
+		if f.unheard {
+			opt.Existing, opt.Empty = bulk.AddMissing, false
 		}
 		if r.DryRun {
 			opt.DryRun = r.propertiesOf
@@ -124,6 +145,7 @@ func (r *restorer) count(t *target, s shaped, res bulk.Result) {
 	case bulk.Stored:
 		t.Keys++
 		t.Bytes += res.Bytes
+		t.unheard = t.unheard || s.unheard
 		if res.Replaced {
 			t.Replaced++
 		}
@@ -141,6 +163,10 @@ func (r *restorer) count(t *target, s shaped, res bulk.Result) {
 	case bulk.Expired:
 		t.Expired++
 	case bulk.Refused:
+		if r.Existing == Refuse && !s.unheard && errors.Is(res.Err, bulk.ErrReplicaAway) { // a majority has listed no such key
+			r.unheard = append(r.unheard, s)
+			return
+		}
 		if p, ok := errors.AsType[*client.Problem](res.Err); ok && (p.Parameter == "type" || p.Parameter == "oversize") {
 			res.Err = fmt.Errorf("the value needs the parameter %s, which nodes of release 0.3 lack; upgrade them", p.Parameter)
 			if p.Status == http.StatusForbidden {

@@ -59,6 +59,7 @@ func (r *restorer) checkSize(ctx context.Context, held summary) error {
 type form struct {
 	untyped  bool // the values go past the bucket's type
 	oversize bool // concurrent writes have taken the key past a limit
+	unheard  bool // the write does not wait for every replica to show that the key is absent
 }
 
 // shaped is a record as the bucket in the cluster is to show it.

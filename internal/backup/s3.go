@@ -32,6 +32,9 @@ type manifest struct {
 	Total  Totals    `json:"total"`
 }
 
+// ErrRemoved says that a backup in S3 has disappeared under its reader. An open file outlasts its removal.
+var ErrRemoved = errors.New("the backup was removed while it was read, perhaps by a job with --keep")
+
 // S3Options say where an S3-compatible store is, and how it is used.
 type S3Options = s3.Options
 
@@ -43,6 +46,8 @@ type S3 struct {
 	bucket *s3.Bucket
 	place  string // as a URL
 	prefix string // of the keys
+
+	finished bool // the backup had a manifest when it was opened for reading
 
 	writing bool
 	listed  []string                     // the parts that Open has found; nil before Open
@@ -101,6 +106,21 @@ func (s *S3) find(ctx context.Context) error {
 	if err == nil && !finished && len(parts) == 0 {
 		err = fmt.Errorf("there is no backup at %s; name the path that holds its %s; dunlin backup list shows those that --keep has made",
 			s.place, manifestName)
+	}
+	s.finished = finished
+	return err
+}
+
+// aboutRemoval returns ErrRemoved in place of err if the backup has lost its manifest since it was opened.
+func aboutRemoval(ctx context.Context, src Source, err error) error {
+	s, ok := src.(*S3)
+	if err == nil || !ok || !s.finished {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	defer cancel()
+	if _, finished, unknown := s.list(ctx); unknown == nil && !finished {
+		return ErrRemoved
 	}
 	return err
 }
