@@ -57,6 +57,8 @@ func (backupSave) Help() string {
 Writes during the backup may or may not be in it. With several regions, it reads only the region of the nodes that it
 asks, and may lack the latest writes of other regions; --r all includes them.
 
+A bucket without a quorum does not stop the others. That backup is partial, replaces no fuller one, and exits with 1.
+
 The same command continues an interrupted backup, except in a pipe. A file gets its name after it was read again.
 With --keep, each run begins a new backup, and prints only problems unless it runs in a terminal.`
 }
@@ -132,6 +134,8 @@ func (c *backupSave) Run(ctx context.Context, s *streams) error {
 		err = errors.New("interrupted")
 	}
 	switch {
+	case errors.Is(err, backup.ErrIncomplete):
+		return aboutIncomplete(err)
 	case errors.Is(err, backup.ErrUnrestorable), errors.Is(err, backup.ErrBusy):
 		return err
 	case err != nil && c.Place == "-":
@@ -175,7 +179,7 @@ func (c *backupSave) saveDated(ctx context.Context, s *streams) error {
 	_, terminal := columns(s.err)
 	if !terminal {
 		progress.notes, opt.NoCount = io.Discard, true
-		opt.Warn = func(text string) { fmt.Fprintln(s.err, "note: "+oneLine(text)) }
+		opt.Warn = notesTo(s)
 	}
 	res, err := backup.SaveDated(ctx, cluster, shelf, *c.Keep, opt)
 	progress.end()
@@ -188,9 +192,17 @@ func (c *backupSave) saveDated(ctx context.Context, s *streams) error {
 		return errors.New("interrupted; the earlier backups are kept")
 	}
 	if err != nil || !terminal {
-		return plain(err)
+		return plain(aboutIncomplete(err))
 	}
 	_, err = fmt.Fprintf(s.out, "%s: %s; read again: every checksum holds\n", res.Place, describeBackup(res.Info))
+	return err
+}
+
+// aboutIncomplete says what to do after a backup that could not read some buckets.
+func aboutIncomplete(err error) error {
+	if errors.Is(err, backup.ErrIncomplete) {
+		return fmt.Errorf("%w; back up again when dunlin status shows all members up", err)
+	}
 	return err
 }
 
@@ -247,7 +259,7 @@ func (c *backupVerify) Run(ctx context.Context, s *streams) error {
 		fmt.Fprintln(s.out, listed(strings.TrimSpace("bucket "+b.Name+" "+backup.Describe(b.Properties))))
 	}
 	_, err = fmt.Fprintln(s.out, describeBackup(info)+"; every checksum holds")
-	return err
+	return errors.Join(err, info.Shortfall.Err())
 }
 
 // aboutDamage says how to restore the rest of a damaged backup.

@@ -25,8 +25,12 @@ type placeFlags struct {
 func (p placeFlags) s3(s *streams) backup.S3Options {
 	return backup.S3Options{
 		Endpoint: p.S3Endpoint, IAM: p.S3IAM, Addressing: p.S3Addressing, SSE: p.S3SSE, KMSKey: p.S3KMSKey,
-		Note: func(text string) { fmt.Fprintln(s.err, "note: "+oneLine(text)) },
+		Note: notesTo(s),
 	}
+}
+
+func notesTo(s *streams) func(string) {
+	return func(text string) { fmt.Fprintln(s.err, "note: "+oneLine(text)) }
 }
 
 func (p placeFlags) inS3() bool { return strings.HasPrefix(p.Place, "s3://") }
@@ -54,7 +58,7 @@ func (p placeFlags) newest(ctx context.Context, s *streams) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return backup.Newest(ctx, shelf)
+	return backup.Newest(ctx, shelf, notesTo(s))
 }
 
 // source opens a backup for reading: the place itself, or the newest backup in it. The caller closes it with closeIfFile.

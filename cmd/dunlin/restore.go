@@ -129,6 +129,9 @@ func (c *restoreCmd) problems(res backup.Restored, err error) (problems []error)
 		problems = append(problems, fmt.Errorf("the keys of the damaged parts are not restored%s; "+
 			"an earlier backup with --existing keep may supply them", lost))
 	}
+	if err := res.Lacks.Err(); err != nil {
+		problems = append(problems, fmt.Errorf("%w; another backup with --bucket and --existing keep may supply the missing keys", err))
+	}
 	if res.Failed > 0 {
 		problems = append(problems, fmt.Errorf("%s failed; once the cause is gone, %s writes what is absent", counted(res.Failed, "key"), again))
 	}

@@ -265,23 +265,22 @@ func TestAValueThatTooFewReplicasShowIsNotSaved(t *testing.T) {
 	s := &saver{client: must(client.New([]string{node.URL}, client.Options{}))}
 	defer s.client.Close()
 	s.info.Buckets = []Bucket{{Name: "b"}}
-	wantError(t, s.list(t.Context(), trailer{}, true, func(page) error { return nil }), "too few replicas")
+	wantError(t, s.list(t.Context(), trailer{}, true, func(p page) error { return p.err }), "too few replicas")
 }
 
-func TestMissingMembersStopOnlyABackupThatMayLackABucket(t *testing.T) {
+func TestMissingMembersMarkOnlyABackupThatMayLackABucket(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, `{"buckets":[{"bucket":"b"}],"missing":["n1"]}`)
+		_, _ = io.WriteString(w, `{"n":3,"buckets":[{"bucket":"b"}],"missing":["n1"]}`)
 	}))
 	defer node.Close()
-	s := &saver{client: must(client.New([]string{node.URL}, client.Options{}))}
-	defer s.client.Close()
-	for _, s.Buckets = range [][]string{nil, {"b", "unlisted"}} {
-		_, err := s.catalogue(t.Context())
-		wantError(t, err, "n1 did not answer")
-	}
+	s := &saver{client: testnode.Connect(t, node.URL)}
+	wantError(t, must(s.catalogue(t.Context())).Shortfall.Err(), "n1 did not answer")
+	s.Buckets = []string{"b", "unlisted"}
+	_, err := s.catalogue(t.Context())
+	wantError(t, err, "n1 did not answer")
 	s.Buckets = []string{"b"}
-	if cat := must(s.catalogue(t.Context())); len(cat.Buckets) != 1 {
-		t.Errorf("buckets %v", cat.Buckets)
+	if cat := must(s.catalogue(t.Context())); len(cat.Buckets) != 1 || !cat.Shortfall.IsZero() {
+		t.Errorf("%+v", cat)
 	}
 }
 

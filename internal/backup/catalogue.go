@@ -27,6 +27,9 @@ type Catalogue struct {
 	Minority bool          `json:"minority,omitempty"` // a bucket was read from less than a majority of its replicas
 	Buckets  []Bucket      `json:"buckets"`            // sorted by name
 	Users    []client.User `json:"users,omitempty"`
+
+	// Shortfall grows during the backup, so the trailers record it.
+	Shortfall Shortfall `json:"-"`
 }
 
 // Bucket is a bucket with the properties that differ from the defaults of its cluster.
@@ -38,12 +41,15 @@ type Bucket struct {
 // catalogue reads the buckets with their properties, and the users.
 func (s *saver) catalogue(ctx context.Context) (Catalogue, error) {
 	cat := Catalogue{Format: format, Cluster: s.Cluster, Region: s.region, Begun: time.Now().UTC(), Prefix: []byte(s.Prefix), Chosen: s.Buckets, Buckets: []Bucket{}}
-	listed, err := s.listBuckets(ctx)
+	listed, missing, err := s.listBuckets(ctx)
 	if err != nil {
 		return cat, err
 	}
 	for _, name := range s.Buckets {
-		if listed[name] == nil {
+		if listed[name] == nil && len(missing) > 0 {
+			return cat, fmt.Errorf("--bucket: %q was not found, and %s did not answer; check the name, or start all members",
+				name, strings.Join(missing, ", "))
+		} else if listed[name] == nil {
 			return cat, fmt.Errorf("--bucket: there is no bucket %q that you may read; dunlin bucket ls lists them", name)
 		}
 	}
@@ -57,6 +63,7 @@ func (s *saver) catalogue(ctx context.Context) (Catalogue, error) {
 	if err != nil {
 		return cat, fmt.Errorf("reading the default properties: %w", err)
 	}
+	cat.Shortfall.Silent = missing // even one member can hide a bucket, if that has n=1 and no other property
 	regions, err := s.regions(ctx)
 	if err != nil {
 		return cat, err
@@ -85,36 +92,28 @@ func isMinority(r string, bucket client.Properties, regions int) bool {
 	return err == nil && heard <= n*regions/2 && bucket["consistency"] != "strong"
 }
 
-// listBuckets returns the properties of the buckets. While a silent member may hide a bucket, it asks again, for up to Patience.
-func (s *saver) listBuckets(ctx context.Context) (map[string]client.Properties, error) {
-	for end := time.Now().Add(s.Patience); ; {
-		listed, missing, err := s.client.BucketProperties(ctx)
+// listBuckets returns the properties of the buckets, and the members without which some keys lack a quorum.
+// It waits for those members for up to Patience.
+func (s *saver) listBuckets(ctx context.Context) (listed map[string]client.Properties, missing []string, err error) {
+	for end, first := time.Now().Add(s.Patience), true; ; first = false {
+		listed, missing, err = s.client.BucketProperties(ctx)
 		// If all chosen buckets are listed, the others do not matter. The listing of a bucket's keys checks its own quorum.
 		allFound := len(s.Buckets) > 0 && !slices.ContainsFunc(s.Buckets, func(name string) bool { return listed[name] == nil })
 		switch {
 		case err != nil:
-			return nil, fmt.Errorf("listing the buckets: %w", err)
+			return nil, nil, fmt.Errorf("listing the buckets: %w", err)
 		case len(missing) == 0 || allFound:
-			return listed, nil
+			return listed, nil, nil
 		case !time.Now().Before(end):
-			return nil, fmt.Errorf("%s did not answer, so buckets or keys may be missing; start them, or remove them if they are lost; "+
-				"%s--bucket still saves a bucket that has a quorum", strings.Join(missing, ", "), aboutFewReplicas(listed))
+			s.waited.Store(true)
+			return listed, missing, nil
+		case first:
+			s.Note(fmt.Sprintf("%s did not answer; waiting for up to %s", strings.Join(missing, ", "), s.Patience))
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		if err := sleep(ctx, time.Second); err != nil {
+			return nil, nil, err
 		}
 	}
-}
-
-// aboutFewReplicas names the buckets that lose their quorum with one member.
-func aboutFewReplicas(listed map[string]client.Properties) string {
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(listed)), func(name string) bool { return !needsEveryReplica(listed[name]) })
-	if len(names) == 0 {
-		return ""
-	}
-	return "these buckets need all their replicas: " + strings.Join(names, ", ") + "; "
 }
 
 // needsEveryReplica reports whether a majority of a bucket's replicas is all of them.

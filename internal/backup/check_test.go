@@ -86,15 +86,6 @@ func TestNightsWithATooLargeValueKeepOneRestorableBackupMore(t *testing.T) {
 	}
 }
 
-func TestABackupNamesTheBucketsThatNeedEveryMember(t *testing.T) {
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = w.Write([]byte(`{"members":[],"buckets":[{"bucket":"pair","n":2},{"bucket":"usual","n":3}],"missing":["n3"]}`))
-	}))
-	defer node.Close()
-	_, err := Save(t.Context(), testnode.Connect(t, node.URL), Stream{new(bytes.Buffer)}, saveOptions())
-	wantError(t, err, "these buckets need all their replicas: pair;")
-}
-
 func TestAMajorityOfOneRegionIsAMinorityOfTwo(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Dunlin-Node", "n1")

@@ -94,6 +94,7 @@ type Dated struct {
 
 // SaveDated writes a new backup to the shelf. When that has verified, it removes all but the newest keep backups of the same
 // cluster and selection. It never continues an earlier backup. An error may come with a finished backup.
+// An incomplete backup removes no finished one.
 func SaveDated(ctx context.Context, c *client.Client, shelf Shelf, keep int, opt SaveOptions) (res Dated, err error) {
 	s, err := newSaver(ctx, c, opt)
 	if err != nil {
@@ -115,6 +116,14 @@ func SaveDated(ctx context.Context, c *client.Client, shelf Shelf, keep int, opt
 	}
 	res.Info, err = s.write(ctx, store)
 	closeIfCloser(store)
+	foreign := s.earlier != nil && s.earlier.Cluster != s.now.Cluster && !opt.Force
+	if errors.Is(err, ErrIncomplete) {
+		if foreign {
+			s.Warn("the earlier backups in that place are of another cluster; check --url")
+		}
+		res.Place = shelf.Place(own.Name)
+		return res, errors.Join(fmt.Errorf("%s: %w; all earlier backups are kept", res.Place, err), leftovers)
+	}
 	if errors.Is(err, ErrUnrestorable) {
 		err = fmt.Errorf("%s: %w; until then, the last backup that can be restored is kept, too", shelf.Place(own.Name), err)
 		return res, errors.Join(err, leftovers, res.prune(ctx, shelf, own, keep, true))
@@ -129,7 +138,7 @@ func SaveDated(ctx context.Context, c *client.Client, shelf Shelf, keep int, opt
 	if err := errors.Join(leftovers, res.prune(ctx, shelf, own, keep, false)); err != nil {
 		return res, fmt.Errorf("%s is written and verified, but older backups could not be removed: %w", res.Place, err)
 	}
-	if s.earlier != nil && s.earlier.Cluster != s.now.Cluster && !opt.Force {
+	if foreign {
 		return res, fmt.Errorf("%s is written and verified, but the earlier backups there are of another cluster; check --url. "+
 			"They stay until you remove them, and this is reported only once", res.Place)
 	}
@@ -197,19 +206,23 @@ func (res *Dated) prune(ctx context.Context, shelf Shelf, own dated, keep int, s
 	if err != nil {
 		return err
 	}
+	_, isDir := shelf.(dirShelf)
 	for i, d := range all {
-		if !d.Finished || d.series != own.series || d.compare(own) >= 0 || slices.Contains(surplus(all, own, keep), d) {
+		if !d.Finished || d.series != own.series || d.Name == own.Name || slices.Contains(surplus(all, own, keep), d) {
 			continue
 		}
-		if _, err := checkEnds(ctx, shelf, d.Name); isDamage(err) {
+		switch h, err := checkEnds(ctx, shelf, d.Name); {
+		case isDamage(err):
 			all[i].damaged, res.Damaged = true, append(res.Damaged, fmt.Errorf("%s: %w", shelf.Place(d.Name), err))
+		case isDir: // a file that cannot be read may be incomplete
+			all[i].incomplete = err != nil || !h.Shortfall.IsZero()
 		}
 	}
 	var failed error
 	for _, d := range surplus(all, own, keep) {
 		if spareOne && d.Finished {
 			err := checkShelved(ctx, shelf, d.Name)
-			if spareOne = err != nil; !isDamage(err) && !errors.Is(err, ErrUnrestorable) {
+			if spareOne = err != nil; !isDamage(err) && !errors.Is(err, ErrUnrestorable) && !errors.Is(err, ErrIncomplete) {
 				continue
 			}
 		}
@@ -226,11 +239,11 @@ func checkShelved(ctx context.Context, shelf Shelf, name string) error {
 		return err
 	}
 	defer closeIfCloser(src)
-	_, err = Check(ctx, src)
-	return err
+	info, err := Check(ctx, src)
+	return cmp.Or(err, info.Shortfall.Err())
 }
 
-// surplus chooses from all, which has the newest first. A damaged backup stays until keep newer ones exist.
+// surplus chooses from all, which has the newest first. A damaged or incomplete backup stays until keep newer whole ones exist.
 func surplus(all []dated, own dated, keep int) (out []dated) {
 	newer := 0 // backups that count
 	for _, d := range all {
@@ -241,7 +254,7 @@ func surplus(all []dated, own dated, keep int) (out []dated) {
 		if d.compare(own) < 0 && (abandoned || d.Finished && newer >= keep) {
 			out = append(out, d)
 		}
-		if d.Finished && !d.damaged {
+		if d.Finished && !d.damaged && !d.incomplete {
 			newer++
 		}
 	}

@@ -27,6 +27,8 @@ func night(t *testing.T, c *client.Client, shelf Shelf, change ...func(*SaveOpti
 	return res.Place, err
 }
 
+func ignore(string) {}
+
 func wantShelved(t *testing.T, shelf Shelf, want ...string) {
 	t.Helper()
 	var got []string
@@ -88,7 +90,7 @@ func TestNightsKeepTheLastGoodBackupsOfTheirOwnKind(t *testing.T) {
 
 			must(night(t, c, shelf, partial))
 			five, six := must(night(t, c, shelf, partial)), must(night(t, c, shelf, partial))
-			if got := must(Newest(t.Context(), shelf)); got != three {
+			if got := must(Newest(t.Context(), shelf, ignore)); got != three {
 				t.Errorf("the newest complete backup is %s, want %s", got, three)
 			}
 
@@ -96,7 +98,7 @@ func TestNightsKeepTheLastGoodBackupsOfTheirOwnKind(t *testing.T) {
 			wantError(t, err, "of another cluster")
 			eight, nine := must(night(t, c, shelf, anew)), must(night(t, c, shelf, anew))
 			wantShelved(t, shelf, two, three, five, six, eight, nine, byHand)
-			_, err = Newest(t.Context(), shelf)
+			_, err = Newest(t.Context(), shelf, ignore)
 			wantError(t, err, nine+", "+three)
 		})
 	}
@@ -123,7 +125,7 @@ func TestDamagedBackupsAreNeitherCompleteNorCounted(t *testing.T) {
 	} {
 		good, bad := must(night(t, c, test.shelf)), must(night(t, c, test.shelf))
 		test.damage(must(test.shelf.List(t.Context()))[1].Name)
-		_, err := Newest(t.Context(), test.shelf)
+		_, err := Newest(t.Context(), test.shelf, ignore)
 		if all := must(List(t.Context(), test.shelf)); err == nil || all[0].Err != nil || all[1].Err == nil {
 			t.Errorf("%s: --newest gives %v, and the list %v", bad, err, all)
 		}
@@ -131,6 +133,17 @@ func TestDamagedBackupsAreNeitherCompleteNorCounted(t *testing.T) {
 		wantShelved(t, test.shelf, good, bad, res.Place)
 		wantError(t, errors.Join(res.Damaged...), bad)
 		wantShelved(t, test.shelf, res.Place, must(night(t, c, test.shelf)))
+	}
+}
+
+func TestAnUnreadableOldBackupDoesNotHideANewOne(t *testing.T) {
+	c, shelf := fourBuckets(t), must(DirShelf(t.TempDir()))
+	old := must(night(t, c, shelf, func(o *SaveOptions) { o.Prefix = "1" }))
+	must(0, os.Truncate(old, 30))
+	want := must(night(t, c, shelf))
+	var notes []string
+	if got, err := Newest(t.Context(), shelf, observe(&notes).Note); got != want || !strings.Contains(fmt.Sprint(notes), old) {
+		t.Errorf("%s, %q, %v", got, notes, err)
 	}
 }
 

@@ -5,7 +5,8 @@
 // so an interrupted backup continues after its last whole part. Restore checks all parts before its first write.
 // It keeps no record of its progress: a second run reads the cluster to find what is missing.
 //
-// The catalogue records what a backup lacks; scope.go decides which backups are refused. SaveDated adds a backup to a Shelf,
+// The catalogue records what a backup lacks; scope.go and replace.go decide which backups are refused. A bucket that cannot be
+// read makes the backup incomplete, and such a backup never displaces a fuller one. SaveDated adds a backup to a Shelf,
 // and removes older ones of the same cluster and selection only after the new one has verified.
 //
 // All goroutines end before the function that started them returns. Errors name options by the flags of dunlin backup

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,7 +10,8 @@ import (
 
 // ending is a Source that can show, without a reading of all parts, whether it has lost its end.
 type ending interface {
-	hasEnd(ctx context.Context) (bool, error)
+	// readEnd returns what the end records as missing, or errNoEnd.
+	readEnd(ctx context.Context) (Shortfall, error)
 }
 
 var errNoEnd = errors.New("the backup is cut off, or its end is damaged")
@@ -28,8 +28,8 @@ func checkEnds(ctx context.Context, shelf Shelf, name string) (*head, error) {
 	if err != nil || !ok {
 		return h, err
 	}
-	if whole, err := e.hasEnd(ctx); err != nil || !whole {
-		return nil, cmp.Or(err, errNoEnd)
+	if h.Shortfall, err = e.readEnd(ctx); err != nil {
+		return nil, err
 	}
 	return h, nil
 }
@@ -40,46 +40,57 @@ func isDamage(err error) bool {
 	return damaged || errors.Is(err, errNoBackup) || errors.Is(err, errNoEnd)
 }
 
-// hasEnd reports whether the file ends with a whole last part.
-func (f *File) hasEnd(context.Context) (bool, error) {
+func (f *File) readEnd(context.Context) (Shortfall, error) {
+	t, err := f.lastTrailer()
+	return t.Shortfall, err
+}
+
+// lastTrailer returns errNoEnd unless the file ends with a whole last part.
+func (f *File) lastTrailer() (trailer, error) {
 	info, err := f.file.Stat()
 	if err != nil {
-		return false, err
+		return trailer{}, err
 	}
 	for size := int64(64 << 10); ; size *= 4 {
 		tail := make([]byte, min(size, info.Size()))
 		if _, err := f.file.ReadAt(tail, info.Size()-int64(len(tail))); err != nil {
-			return false, err
+			return trailer{}, err
 		}
 		if i := bytes.LastIndex(tail, []byte(marker)); i >= 0 {
-			return isLastPart(tail[i:])
+			return unpackLast(tail[i:])
 		}
 		if size >= min(info.Size(), maxPart) {
-			return false, nil
+			return trailer{}, errNoEnd
 		}
 	}
 }
 
-func isLastPart(packed []byte) (bool, error) {
+func unpackLast(packed []byte) (trailer, error) {
 	r, err := newPartReader(bytes.NewReader(packed))
 	if err != nil {
-		return false, err
+		return trailer{}, err
 	}
 	defer r.unpacker.Close()
 	p, err := r.next()
-	return err == nil && p.Last && p.size == int64(len(packed)), nil
+	if err != nil || !p.Last || p.size != int64(len(packed)) {
+		return trailer{}, errNoEnd
+	}
+	return p.trailer, nil
 }
 
-// hasEnd reports whether each part that the manifest counts has an object.
-func (s *S3) hasEnd(ctx context.Context) (bool, error) {
+// readEnd checks that each part that the manifest counts has an object.
+func (s *S3) readEnd(ctx context.Context) (Shortfall, error) {
 	names, _, err := s.list(ctx)
 	if err != nil {
-		return false, err
+		return Shortfall{}, err
 	}
 	text, err := s.bucket.Get(ctx, s.prefix+manifestName, 1<<20)
 	if err != nil {
-		return false, err
+		return Shortfall{}, err
 	}
 	var m manifest
-	return json.Unmarshal(text, &m) == nil && slices.Index(names, nameOfPart(m.Parts))+1 == m.Parts, nil
+	if json.Unmarshal(text, &m) != nil || slices.Index(names, nameOfPart(m.stored()))+1 != m.stored() {
+		return Shortfall{}, errNoEnd
+	}
+	return m.Shortfall, nil
 }

@@ -24,6 +24,9 @@ import (
 // first part has the Catalogue. Each further part has objects of one bucket, in the order of their keys. The last part
 // has only its trailer.
 //
+// The last trailer of an incomplete backup has "incomplete" in place of "last". A program that does not know that field takes
+// the backup for one that is cut off. So it never counts the backup as whole, and restores it with --damaged skip.
+//
 // Release 0.3 neither writes nor reads the fields previous and catalogue of a trailer.
 const (
 	format = 1
@@ -53,6 +56,11 @@ type trailer struct {
 	Previous string `json:"previous,omitempty"`
 	// Catalogue stands in for a lost first part. The last part repeats all of it. The others have their bucket, and no users.
 	Catalogue *Catalogue `json:"catalogue,omitempty"`
+
+	// Shortfall is what the backup has left out so far.
+	Shortfall Shortfall `json:"shortfall,omitzero"`
+	// Incomplete is the stored form of Last if there is a Shortfall. Only pack and partReader use it.
+	Incomplete bool `json:"incomplete,omitempty"`
 }
 
 // object is the line of a key.
@@ -159,7 +167,11 @@ func (info *Info) indexOf(bucket string) int {
 // pack sets the checksum of the trailer, appends the trailer to the lines, and returns them as a part.
 func pack(packer *zstd.Encoder, lines *bytes.Buffer, t *trailer) ([]byte, error) {
 	t.SHA256 = checksum(lines.Bytes())
-	if err := appendLine(lines, t); err != nil {
+	stored := *t
+	if t.Last && !t.Shortfall.IsZero() {
+		stored.Last, stored.Incomplete = false, true
+	}
+	if err := appendLine(lines, stored); err != nil {
 		return nil, err
 	}
 	part := packer.EncodeAll(lines.Bytes(), append([]byte(marker), 0, 0, 0, 0))

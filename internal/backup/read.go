@@ -137,6 +137,7 @@ func (r *partReader) next() (p part, err error) {
 	if json.Unmarshal(r.text[len(p.lines):], &p.trailer) != nil || p.SHA256 != checksum(p.lines) {
 		return p, r.reread(errors.New("damaged (checksum)"))
 	}
+	p.Last = p.Last || p.Incomplete
 	return p, nil
 }
 
@@ -291,6 +292,9 @@ func (p part) keys() int64 {
 func (info *Info) add(p part) {
 	if p.Part == info.last.Part+1 {
 		info.Bytes += p.Total.Bytes - info.last.Total.Bytes
+	}
+	if !p.Shortfall.IsZero() {
+		info.Shortfall = p.Shortfall
 	}
 	info.Keys += p.keys()
 	info.Size, info.last = info.Size+p.size, p.trailer

@@ -12,7 +12,7 @@ import (
 // the old backup, it also refuses one that saves less.
 // The caller holds the lock of the unfinished file, so no other job replaces the backup meanwhile.
 func (s *saver) checkReplaced(ctx context.Context, path string) error {
-	if s.Force || isVacant(path) {
+	if info, err := os.Stat(path); s.Force || errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0 {
 		return nil
 	}
 	const advice = "name another file, or give --force to replace it"
@@ -37,12 +37,6 @@ func (s *saver) checkReplaced(ctx context.Context, path string) error {
 		s.Note(fmt.Sprintf("the new backup replaces %s, and lacks %s", path, lost))
 	}
 	return nil
-}
-
-// isVacant reports whether a file is absent or empty.
-func isVacant(path string) bool {
-	info, err := os.Stat(path)
-	return errors.Is(err, os.ErrNotExist) || err == nil && info.Size() == 0
 }
 
 // salvageHead is readHead for a file. If the first part is damaged, the other parts supply the catalogue.

@@ -73,8 +73,9 @@ type Restored struct {
 	Buckets []RestoredBucket
 	Users   int
 	Damages []error
-	Lost    int64 // keys of the damaged parts before the last whole one
-	Begun   bool  // the checks before the first write have passed
+	Lacks   Shortfall // what the backup could not read of the chosen buckets
+	Lost    int64     // keys of the damaged parts before the last whole one
+	Begun   bool      // the checks before the first write have passed
 }
 
 // restorer is one run of Restore.
@@ -105,6 +106,7 @@ func Restore(ctx context.Context, c *client.Client, src Source, opt RestoreOptio
 		return r.result, aboutRemoval(ctx, src, err)
 	}
 	r.result.Damages, r.result.Lost = info.Damages, info.last.Total.Keys-info.Keys
+	r.result.Lacks = info.Shortfall.within(r.Buckets)
 	targets, err := r.check(ctx, info.Catalogue, held)
 	if err != nil {
 		return r.result, err

@@ -17,7 +17,11 @@ import (
 	"github.com/dunlindb/dunlin/internal/backup/s3"
 )
 
-const manifestName = "manifest.json"
+const (
+	manifestName = "manifest.json"
+	// incompleteName is an object that marks a backup with a Shortfall. A listing shows it even if the objects are archived.
+	incompleteName = "incomplete.txt"
+)
 
 var partName = regexp.MustCompile(`^[0-9]{8}\.dunlin$`)
 
@@ -30,6 +34,17 @@ type manifest struct {
 	Begun  time.Time `json:"begun"`
 	Parts  int       `json:"parts"`
 	Total  Totals    `json:"total"`
+
+	// With a Shortfall, Parts counts one part too many. A program that does not know this field then sees a backup that is cut off.
+	Shortfall Shortfall `json:"shortfall,omitzero"`
+}
+
+// stored returns the number of parts that the backup has.
+func (m manifest) stored() int {
+	if m.Shortfall.IsZero() {
+		return m.Parts
+	}
+	return m.Parts - 1
 }
 
 // ErrRemoved says that a backup in S3 has disappeared under its reader. An open file outlasts its removal.
@@ -47,7 +62,8 @@ type S3 struct {
 	place  string // as a URL
 	prefix string // of the keys
 
-	finished bool // the backup had a manifest when it was opened for reading
+	finished   bool // the backup had a manifest when it was opened
+	incomplete bool // the last listing had the object incompleteName
 
 	writing bool
 	listed  []string                     // the parts that Open has found; nil before Open
@@ -56,7 +72,7 @@ type S3 struct {
 }
 
 // CreateS3 returns the place s3://BUCKET/PATH as a Store. It refuses a finished backup, which it could not replace in
-// one step.
+// one step. It accepts an incomplete one, which Save completes.
 func CreateS3(ctx context.Context, place string, opt S3Options) (*S3, error) {
 	s, err := connectS3(place, opt)
 	if err != nil {
@@ -95,7 +111,7 @@ func connectS3(place string, opt S3Options) (*S3, error) {
 func (s *S3) create(ctx context.Context) error {
 	s.writing, s.written = true, map[string][sha256.Size]byte{}
 	_, finished, err := s.list(ctx)
-	if err == nil && finished {
+	if s.finished = finished; err == nil && finished && !s.incomplete {
 		err = errFinished(s.place)
 	}
 	return err
@@ -114,7 +130,7 @@ func (s *S3) find(ctx context.Context) error {
 // aboutRemoval returns ErrRemoved in place of err if the backup has lost its manifest since it was opened.
 func aboutRemoval(ctx context.Context, src Source, err error) error {
 	s, ok := src.(*S3)
-	if err == nil || !ok || !s.finished {
+	if err == nil || !ok || !s.finished || s.writing {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
@@ -128,12 +144,14 @@ func aboutRemoval(ctx context.Context, src Source, err error) error {
 // list returns the sorted names of the parts, and whether there is a manifest.
 func (s *S3) list(ctx context.Context) (parts []string, finished bool, err error) {
 	objects, err := s.bucket.List(ctx, s.prefix)
-	parts = []string{}
+	parts, s.incomplete = []string{}, false
 	for _, o := range objects {
 		if name := strings.TrimPrefix(o.Key, s.prefix); partName.MatchString(name) {
 			parts = append(parts, name)
 		} else if name == manifestName {
 			finished = true
+		} else if name == incompleteName {
+			s.incomplete = true
 		}
 	}
 	return parts, finished, err
@@ -160,8 +178,8 @@ func (s *S3) Append(ctx context.Context, number int, part []byte) error {
 	return err
 }
 
-// Truncate deletes the later parts, and no other objects. It deletes nothing if another job has added a part since Open,
-// and stops if one finishes meanwhile.
+// Truncate deletes the later parts and the mark of an incomplete backup. It deletes nothing if another job has added a part
+// since Open, and stops if one finishes meanwhile.
 func (s *S3) Truncate(ctx context.Context, parts int, _ int64) error {
 	names, finished, err := s.list(ctx)
 	if err != nil {
@@ -172,7 +190,11 @@ func (s *S3) Truncate(ctx context.Context, parts int, _ int64) error {
 	}
 	s.listed = nil
 	clear(s.written)
-	for _, name := range slices.DeleteFunc(names, func(name string) bool { return name <= nameOfPart(parts) }) {
+	names = slices.DeleteFunc(names, func(name string) bool { return name <= nameOfPart(parts) })
+	if s.incomplete {
+		names = append(names, incompleteName)
+	}
+	for _, name := range names {
 		if err := s.bucket.DeleteUnless(ctx, s.prefix+name, s.prefix+manifestName); errors.Is(err, fs.ErrExist) {
 			return s.errBusy()
 		} else if err != nil {
@@ -193,7 +215,14 @@ func (s *S3) remove(ctx context.Context, names []string) error {
 
 // Commit stores the manifest. It takes the manifest back if another job has deleted parts since they were verified.
 func (s *S3) Commit(ctx context.Context, info Info) error {
-	text, err := json.Marshal(manifest{format, info.last.Backup, info.Begun, info.last.Part, info.Totals})
+	m := manifest{format, info.last.Backup, info.Begun, info.last.Part, info.Totals, info.Shortfall}
+	if !m.Shortfall.IsZero() {
+		m.Parts++
+		if err := s.put(ctx, incompleteName, fmt.Appendln(nil, m.Shortfall)); err != nil {
+			return err
+		}
+	}
+	text, err := json.Marshal(m)
 	if err != nil {
 		return err
 	}
@@ -222,9 +251,9 @@ func (s *S3) checkSeal(ctx context.Context, info Info) error {
 	case json.Unmarshal(text, &m) != nil:
 		err = fmt.Errorf("the %s of %s is damaged", manifestName, s.place)
 	case len(info.Damages) > 0: // the counts differ for a known reason
-	case m.Parts != info.last.Part || m.Total != info.Totals || m.Backup != "" && m.Backup != info.last.Backup:
+	case m.stored() != info.last.Part || m.Total != info.Totals || m.Backup != "" && m.Backup != info.last.Backup:
 		err = fmt.Errorf("the %s of %s is from another job: it counts %d keys in %d parts, and there are %d in %d",
-			manifestName, s.place, m.Total.Keys, m.Parts, info.Keys, info.last.Part)
+			manifestName, s.place, m.Total.Keys, m.stored(), info.Keys, info.last.Part)
 	}
 	if err == nil || ctx.Err() != nil {
 		return err
@@ -299,8 +328,10 @@ func (s s3Shelf) List(ctx context.Context) ([]Shelved, error) {
 	objects, err := s.bucket.List(ctx, s.prefix)
 	backups := map[string]Shelved{}
 	for _, o := range objects {
-		if name, file, _ := strings.Cut(strings.TrimPrefix(o.Key, s.prefix), "/"); file == manifestName || partName.MatchString(file) {
-			backups[name] = Shelved{name, backups[name].Finished || file == manifestName, backups[name].Size + o.Size}
+		name, file, _ := strings.Cut(strings.TrimPrefix(o.Key, s.prefix), "/")
+		if file == manifestName || file == incompleteName || partName.MatchString(file) {
+			b := backups[name]
+			backups[name] = Shelved{name, b.Finished || file == manifestName, b.Size + o.Size, b.incomplete || file == incompleteName}
 		}
 	}
 	return sortedByName(backups), err
@@ -325,6 +356,9 @@ func (s s3Shelf) Remove(ctx context.Context, name string) error {
 	}
 	if finished {
 		parts = slices.Insert(parts, 0, manifestName)
+	}
+	if b.incomplete {
+		parts = append(parts, incompleteName)
 	}
 	return b.remove(ctx, parts)
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -61,8 +62,6 @@ type SaveOptions struct {
 	partBytes int // 0: the constant
 }
 
-const pageTimeout = 30 * time.Second
-
 // saver is one run of Save.
 type saver struct {
 	SaveOptions
@@ -78,6 +77,8 @@ type saver struct {
 	info     Info       // of the parts that are written
 	sizes    *sizeCheck // nil for a Store, which is checked when it is read again
 
+	waited atomic.Bool // the backup has waited for a member in vain, so it does not wait again at each bucket
+
 	lines bytes.Buffer // of the next part
 	next  trailer
 }
@@ -87,15 +88,19 @@ type saver struct {
 //
 // Save refuses to replace the file of another cluster, and to replace that of a whole cluster by less.
 // After an error that wraps ErrUnrestorable the backup is committed, unless it would have replaced a file.
+// After one that wraps ErrIncomplete it is committed, under another name if the file holds more.
 func Save(ctx context.Context, c *client.Client, target Target, opt SaveOptions) (Info, error) {
 	s, err := newSaver(ctx, c, opt)
 	if err != nil {
 		return Info{}, err
 	}
 	if f, ok := target.(*File); ok {
-		if err := s.checkReplaced(ctx, f.name); err != nil {
-			return Info{}, err
-		}
+		err = s.checkReplaced(ctx, f.name)
+	} else if store, ok := target.(*S3); ok && store.finished {
+		err = s.reopen(ctx, store)
+	}
+	if err != nil {
+		return Info{}, err
 	}
 	return s.write(ctx, target)
 }
@@ -136,18 +141,21 @@ func (s *saver) write(ctx context.Context, target Target) (info Info, err error)
 		}
 	}
 	if !s.next.Last {
-		if err := s.writeKeys(ctx); errors.Is(err, errEmpty) && isStore {
+		if err := s.writeKeys(ctx); isStore && (errors.Is(err, errEmpty) || s.readNothing()) {
 			return info, errors.Join(err, store.Truncate(ctx, 0, 0))
 		} else if err != nil {
 			return s.info, err
 		}
 	}
 	if !isStore {
-		return s.info, s.sizes.err()
+		return s.info, errors.Join(s.info.Shortfall.Err(), s.sizes.err())
 	}
 	info, err = Check(ctx, store)
 	if err != nil && !errors.Is(err, ErrUnrestorable) {
 		return s.info, fmt.Errorf("reading the backup again: %w", err)
+	}
+	if !info.Shortfall.IsZero() {
+		return info, commitIncomplete(ctx, store, info)
 	}
 	if err != nil && s.replaces {
 		err = fmt.Errorf("%w; %s is kept, unless you give --force", err, s.earlier.place)
@@ -171,12 +179,21 @@ func (s *saver) chooseR(ctx context.Context) (err error) {
 	return nil
 }
 
-// resume cuts the store after its last whole part.
+// resume cuts the store after its last whole part without a Shortfall.
 func (s *saver) resume(ctx context.Context, store Store) error {
 	if s.Restart {
 		return store.Truncate(ctx, 0, 0)
 	}
-	info, err := scan(ctx, store, false, nil)
+	var kept trailer
+	var discarded int64 // bytes
+	info, err := scan(ctx, store, false, func(p part) error {
+		if discarded == 0 && p.Shortfall.IsZero() {
+			kept = p.trailer
+		} else {
+			discarded += p.size
+		}
+		return nil
+	})
 	if _, damaged := errors.AsType[*DamageError](err); err != nil && !damaged {
 		return fmt.Errorf("reading the unfinished backup: %w; --restart discards it", err)
 	}
@@ -195,6 +212,12 @@ func (s *saver) resume(ctx context.Context, store Store) error {
 		if info.Region != s.region {
 			return errors.New("an unfinished backup that has read other regions is in the way; finish it with the same --url and --r, or give --restart to discard it")
 		}
+		if !info.Shortfall.IsZero() {
+			if kept.Part == 0 {
+				return store.Truncate(ctx, 0, 0)
+			}
+			info.Shortfall, info.Totals, info.Size, info.last = Shortfall{}, kept.Total, info.Size-discarded, kept
+		}
 		s.Note(fmt.Sprintf("continuing the backup of %s after %d keys; --restart begins a new one", info.Begun.Format(time.RFC3339), info.Keys))
 		s.info = info
 	}
@@ -206,7 +229,7 @@ func (s *saver) writeCatalogue(ctx context.Context) error {
 	if err := appendLine(&s.lines, s.info.Catalogue); err != nil {
 		return err
 	}
-	s.next.Backup = rand.Text()
+	s.next.Backup, s.next.Shortfall = rand.Text(), s.now.Shortfall
 	return s.endPart(ctx)
 }
 
@@ -220,43 +243,8 @@ func (s *saver) endPart(ctx context.Context) error {
 		return err
 	}
 	s.lines.Reset()
+	s.info.Shortfall = s.next.Shortfall
 	s.info.Totals, s.info.Size, s.info.last = s.next.Total, s.info.Size+int64(len(part)), s.next
-	return nil
-}
-
-// page is a part of the listing of a bucket.
-type page struct {
-	bucket  string
-	entries []client.Entry
-	next    string // the key after which the next page begins; empty: the bucket ends
-}
-
-// list yields the keys after the position from, page by page.
-func (s *saver) list(ctx context.Context, from trailer, values bool, yield func(page) error) error {
-	for _, b := range s.info.Buckets {
-		opt := client.List{Prefix: s.Prefix, R: s.R, Values: values, Limit: 4000, Timeout: pageTimeout}
-		if b.Properties["consistency"] == "strong" {
-			opt.R = "" // it has one way to be read
-		}
-		if b.Name < from.Bucket {
-			continue
-		} else if b.Name == from.Bucket {
-			opt.After = string(from.After)
-		}
-		for more := true; more; {
-			p, err := s.client.Bucket(b.Name).List(ctx, opt)
-			if err == nil && (p.Degraded || slices.ContainsFunc(p.Entries, func(e client.Entry) bool { return e.Degraded })) {
-				err = errors.New("too few replicas answer")
-			}
-			if err != nil {
-				return fmt.Errorf("bucket %s: %w", b.Name, err)
-			}
-			if err := yield(page{b.Name, p.Entries, p.Next}); err != nil {
-				return err
-			}
-			opt.After, more = p.Next, p.Next != ""
-		}
-	}
 	return nil
 }
 
@@ -326,6 +314,9 @@ func (s *saver) writeKeys(ctx context.Context) error {
 }
 
 func (s *saver) writePage(ctx context.Context, p page) error {
+	if p.err != nil {
+		return s.leaveOut(p)
+	}
 	for _, e := range p.entries {
 		r := bulk.Record{Bucket: p.bucket, Key: e.Key, Values: bulk.LiveValues(e)}
 		if len(r.Values) == 0 {

@@ -36,6 +36,9 @@ func (c Catalogue) Partial() string {
 	if c.Minority {
 		reasons = append(reasons, "--r was below a majority, so writes may be missing")
 	}
+	if !c.Shortfall.IsZero() {
+		reasons = append(reasons, c.Shortfall.String())
+	}
 	return strings.Join(reasons, "; ")
 }
 
@@ -108,13 +111,15 @@ var errEmpty = errors.New("give --force to make an empty backup")
 // checkEmpty refuses a backup without keys that would displace a guarded one with keys. It warns of other unexpected ones.
 func (s *saver) checkEmpty() error {
 	switch emptied := s.earlier != nil && s.earlier.hasKeys; {
+	case s.readNothing():
+		return fmt.Errorf("no key was saved: %s; start all members, or remove those that are lost", s.next.Shortfall)
 	case s.next.Total.Keys > 0 || s.Force:
 	case emptied && s.guarded:
 		return fmt.Errorf("no keys were found, although %s holds some; check --url, restore that backup, or %w", s.earlier.place, errEmpty)
 	case s.Prefix != "":
-		s.Warn(fmt.Sprintf("no key starts with %q, so the backup is empty", s.Prefix))
+		s.Warn(fmt.Sprintf("no key starts with %q, so the backup is empty; check --prefix", s.Prefix))
 	case s.now.Rights == someBuckets && len(s.now.Buckets) == 0:
-		s.Warn("the token may read no bucket, so the backup is empty")
+		s.Warn("the token may read no bucket, so the backup is empty; check its rights")
 	case emptied:
 		s.Warn(fmt.Sprintf("no keys were found, although the earlier backup %s had some", s.earlier.place))
 	}

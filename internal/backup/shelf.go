@@ -32,6 +32,8 @@ type Shelved struct {
 	Name     string
 	Finished bool
 	Size     int64 // bytes
+
+	incomplete bool // the backup has a Shortfall; only a listing of S3 shows that
 }
 
 func sortedByName(backups map[string]Shelved) []Shelved {
@@ -89,7 +91,7 @@ func (d dirShelf) List(context.Context) ([]Shelved, error) {
 		} else if err != nil {
 			return nil, err
 		}
-		backups[name] = Shelved{name, !partial, info.Size()}
+		backups[name] = Shelved{Name: name, Finished: !partial, Size: info.Size()}
 	}
 	return sortedByName(backups), nil
 }

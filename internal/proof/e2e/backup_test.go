@@ -171,6 +171,38 @@ func TestBackupOfThreeNodesIsRestoredIntoFive(t *testing.T) {
 	}
 }
 
+// One member of three is down, so the buckets with n=2 have no quorum. --url names that member, too.
+func TestBackupGoesOnWithoutTheBucketsThatLackAQuorum(t *testing.T) {
+	tier.Heavy(t)
+	f, c := withClient(t, 3)
+	for _, name := range []string{"cache", "pairs"} {
+		if _, err := c.Bucket(name).SetProperties(t.Context(), client.Properties{"n": 2, "r": 1, "w": 1}); err != nil {
+			t.Fatal(err)
+		}
+		f.settledAt(3, f.nodes...)
+	}
+	want(t, 204, "PUT", f.nodes[0].url("/kv/orders/k"), "v")
+	f.signal(f.nodes[2], syscall.SIGKILL)
+	expect := func(code int, text string, args ...string) {
+		t.Helper()
+		if got, stdout, stderr := runWithin(t, 2*time.Minute, nil, args...); got != code || !strings.Contains(stdout+stderr, text) {
+			t.Fatalf("%q: exit code %d, want %d and %q: %s%s", args, got, code, text, stdout, stderr)
+		}
+	}
+	const partial = "partial: buckets cache, pairs could not be read"
+	dir, url := t.TempDir(), "--url="+strings.Join(c.Endpoints(), ",")
+	expect(1, partial, "backup", dir, "--keep=1", url)
+	expect(0, partial, "backup", "list", dir)
+	expect(1, "no complete backup", "restore", dir, "--newest", url)
+	files, _ := filepath.Glob(filepath.Join(dir, "*.dunlin"))
+	expect(1, partial, "backup", "verify", files[0])
+	expect(0, "1 key restored", "restore", files[0], "--bucket=orders", "--into=copy", url)
+	expect(1, "may supply the missing keys", "restore", files[0], "--bucket=cache", "--into=other", url)
+	if _, stdout, _ := run(t, nil, "status", url); stdout == "" || strings.Contains(stdout, "last backup") {
+		t.Errorf("the status is %q", stdout)
+	}
+}
+
 // A replica that was down during a drop revives no key.
 func TestADroppedBucketStaysEmpty(t *testing.T) {
 	tier.Heavy(t)
