@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/replica"
 )
 
 // awaitPage asks for the copy's next page until the answer has the status, and is complete or names exactly the missing members.
@@ -78,6 +79,13 @@ func TestFollowersInRegions(t *testing.T) {
 	askNode(t, far[0], "GET /changes/b?cursor="+inFar.cursor, "").is(t, 503, "region far")
 	strong.await(t, far, "a:1 b:1 c:1")
 	change("add-region", 4)
+	poll.Eventually(t, time.Minute, "the far log has noted the end of the change, which ends its cursors", func() error {
+		page, err := far[0].store.ScanLog(t.Context(), replica.LogScan{Bucket: "b", Epoch: 4, End: true})
+		if err == nil && page.Oldest != 4 {
+			return fmt.Errorf("its oldest epoch is %d", page.Oldest)
+		}
+		return err
+	})
 	inFar.awaitPage(t, far[0], 410)
 	inFar = &feedCopy{bucket: "b", values: map[string]string{}}
 	inFar.await(t, far, "a:1 b:1 c:1")
