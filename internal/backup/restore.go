@@ -142,8 +142,8 @@ func (r *restorer) check(ctx context.Context, cat Catalogue, held summary) ([]*t
 	if _, r.majority, err = majorityOf(ctx, r.client); err != nil {
 		return nil, err
 	}
-	if held.expiring {
-		if err := bulk.CheckClock(ctx, r.client); err != nil {
+	if !held.soonest.IsZero() {
+		if err := bulk.CheckClock(ctx, r.client, held.soonest); err != nil {
 			return nil, err
 		}
 	}

@@ -72,6 +72,8 @@ func TestAWrongClockRefusesARestoreOfValuesThatExpire(t *testing.T) {
 		t.Errorf("the cluster holds %q", contents(t, c))
 	}
 	mustRestore(t, ahead, saved, RestoreOptions{Prefix: "lasting"})
+	session.Bucket, session.Values[0].Expires = "later", time.Now().Add(time.Hour) // alive by both clocks
+	mustRestore(t, ahead, written([]Bucket{{Name: "later"}}, session), RestoreOptions{})
 }
 
 const unavailable = `{"type":"urn:dunlin:problem:quorum-unavailable","status":503,"retryable":true}`

@@ -106,6 +106,11 @@ func (r *restorer) writer(ctx context.Context, f form) *bulk.Writer {
 		opt := bulk.WriterOptions{
 			Existing: bulk.Keep, Empty: r.Existing == Refuse, NoTTL: true, W: r.majority, NoType: f.untyped, Oversize: f.oversize,
 			SkipUnreadable: len(r.down()) > 0,
+			Note: func(text string) {
+				r.mu.Lock()
+				defer r.mu.Unlock()
+				r.Note(text)
+			},
 		}
 		if r.Existing == Replace {
 			opt.Existing = bulk.Replace

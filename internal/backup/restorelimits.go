@@ -17,14 +17,18 @@ import (
 // summary is what the first reading of a backup has found among the chosen records.
 type summary struct {
 	keys        int64
-	expiring    bool   // a value has an expiry
-	largest     int    // bytes of the largest value that has not expired
-	bucket, key string // of that value
+	soonest     time.Time // of the expiries; zero: no value has one
+	largest     int       // bytes of the largest value that has not expired
+	bucket, key string    // of that value
 }
 
 func (c *summary) add(record bulk.Record) error {
 	c.keys++
-	c.expiring = c.expiring || slices.ContainsFunc(record.Values, func(v bulk.Value) bool { return !v.Expires.IsZero() })
+	for _, v := range record.Values {
+		if !v.Expires.IsZero() && (c.soonest.IsZero() || v.Expires.Before(c.soonest)) {
+			c.soonest = v.Expires
+		}
+	}
 	for _, v := range live(record.Values, 0) {
 		if len(v.Bytes) > c.largest {
 			c.largest, c.bucket, c.key = len(v.Bytes), record.Bucket, record.Key

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
@@ -12,9 +13,18 @@ import (
 // ClockMargin is how much the clocks of this machine and of the nodes may differ.
 const ClockMargin = time.Minute
 
-// CheckClock refuses a clock that differs from the cluster's by more than ClockMargin. A Writer judges by this machine's clock
-// which values have expired. A cluster that does not say its time passes.
-func CheckClock(ctx context.Context, c *client.Client) error {
+// CheckClock refuses a clock that differs from the cluster's by more than ClockMargin, unless a value that expires at soonest is
+// alive by both clocks. A Writer judges by this machine's clock which values have expired.
+func CheckClock(ctx context.Context, c *client.Client, soonest time.Time) error {
+	err := compareClocks(ctx, c)
+	if wrong, ok := errors.AsType[clockError](err); ok && wrong.spares(soonest) {
+		return nil
+	}
+	return err
+}
+
+// compareClocks returns a clockError if the clocks differ by more than ClockMargin. A cluster that does not say its time passes.
+func compareClocks(ctx context.Context, c *client.Client) error {
 	before := time.Now()
 	at, err := c.Clock(ctx)
 	if err != nil && mayPass(err) {
@@ -31,7 +41,7 @@ func CheckClock(ctx context.Context, c *client.Client) error {
 }
 
 func (w *Writer) askClock() error {
-	return w.persist("values that expire", func(ctx context.Context) error { return CheckClock(ctx, w.client) })
+	return w.persist("values that expire", func(ctx context.Context) error { return compareClocks(ctx, w.client) })
 }
 
 // checkClock refuses a wrong clock, unless each value of the batch is alive by both clocks.
@@ -41,12 +51,9 @@ func (w *Writer) checkClock(batch []*task) error {
 	if !ok {
 		return err
 	}
-	later := time.Now().Add(max(-wrong.ahead, 0))
 	for _, t := range batch {
-		for _, v := range t.Values {
-			if !v.Expires.IsZero() && v.Expires.Sub(later) < ClockMargin {
-				return err
-			}
+		if slices.ContainsFunc(t.Values, func(v Value) bool { return !wrong.spares(v.Expires) }) {
+			return err
 		}
 	}
 	w.clockAhead.Store(int64(wrong.ahead))
@@ -58,6 +65,11 @@ func (w *Writer) checkClock(batch []*task) error {
 type clockError struct {
 	ahead  time.Duration
 	effect string
+}
+
+// spares reports whether a value with this expiry is alive by both clocks.
+func (e clockError) spares(expires time.Time) bool {
+	return expires.IsZero() || time.Until(expires) > max(-e.ahead, 0)+ClockMargin
 }
 
 func (e clockError) Error() string {
