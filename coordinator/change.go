@@ -42,7 +42,7 @@ type typedWrite struct {
 //
 // If too few replicas are alive for the read, a sloppy request goes on with what it has found, and its result is Degraded. A change
 // that removes something or keeps the expiry is refused unless a primary has answered. A removal is also refused in a session that
-// may have seen more, and if it finds nothing to remove where a GET would fail.
+// may have seen more, and if it does not find what it names where a GET would fail.
 // Errors are a *peer.QuorumError, or wrap an error of crdt.Apply (nothing was stored).
 func (c *Coordinator) Change(ctx context.Context, req ChangeRequest) (PutResult, error) {
 	w := req.Write
@@ -141,7 +141,7 @@ func (s *putShell) readBeforeChange(ctx context.Context) (GetResult, error) {
 }
 
 // readOnePrimary repeats the failed read of a removal or a PUT with R=1, and reports whether the change may go on with the result.
-// A removal that finds nothing may not: absent replicas may hold what the client means, and the receipt would stop a retry.
+// A removal of something that the primary lacks may not: absent replicas may hold it, and the receipt would stop a retry.
 func (s *putShell) readOnePrimary(ctx context.Context, req GetRequest) (GetResult, bool) {
 	t := s.req.typed
 	if !req.Sloppy || t.inSession || t.change.Deletes() {

@@ -44,7 +44,7 @@ func TestKeepTTLNeedsAPrimary(t *testing.T) {
 
 // Two primaries of three are down. The third has missed the element b.
 func TestALonePrimaryRemovesWhatItHolds(t *testing.T) {
-	remove := func(element string) crdt.Change { return changeOf(crdt.ChangeSet(nil, []string{element})).Write.Change }
+	remove := func(elements ...string) crdt.Change { return changeOf(crdt.ChangeSet(nil, elements)).Write.Change }
 	put := changeOf(crdt.ParseValue(crdt.Set, []byte(`["c"]`))).Write.Change
 	for name, test := range map[string]struct {
 		change crdt.Change
@@ -55,6 +55,7 @@ func TestALonePrimaryRemovesWhatItHolds(t *testing.T) {
 		"a PUT":            {put, nil, `["c"]`},
 		"a new key":        {put, func(r *ChangeRequest) { r.Key = "new" }, `["c"]`},
 		"a missed element": {remove("b"), nil, ""},
+		"one of two":       {remove("a", "b"), nil, ""},
 		"a missed key":     {remove("a"), func(r *ChangeRequest) { r.Key = "new" }, ""},
 		"a DELETE":         {crdt.Delete(crdt.Set), nil, ""},
 		"r=all":            {remove("a"), func(r *ChangeRequest) { r.R = quorum.All }, ""},
