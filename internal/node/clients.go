@@ -54,13 +54,23 @@ func (n *Node) clientOptions() api.Options {
 	if len(opt.TrustedHosts) > 0 && !opt.LoopbackHosts {
 		n.log.Warn("--trusted-hosts has no effect, so this node answers requests to any name; turn on --loopback-hosts to refuse other names")
 	}
-	// The compose files set exactly this. A cluster that is older than that default may serve behind a proxy's name.
-	if opt.LoopbackHosts && slices.Equal(opt.TrustedHosts, []string{"private"}) && n.dir.Inherited() {
-		opt.LoopbackHosts = false
-		n.log.Warn("this node answers requests to any name, as it did before its upgrade; to refuse other names, " +
-			"add your proxy's name or localhost to --trusted-hosts (with Compose: DUNLIN_TRUSTED_HOSTS)")
-	}
+	opt.LoopbackHosts = opt.LoopbackHosts && !n.keepsAllHosts()
 	return opt
+}
+
+// keepsAllHosts reports whether the node waives --loopback-hosts. The compose files set that flag and trust only private names, but
+// a cluster that is older than that default may serve behind a proxy's name. Once the node has checked names, it always does.
+func (n *Node) keepsAllHosts() bool {
+	if !n.dir.Inherited() {
+		return false
+	}
+	if !slices.Equal(n.cfg.TrustedHosts, []config.Host{"private"}) {
+		_ = n.dir.EndInheritance() // a full disk must not stop the node; the next start tries again
+		return false
+	}
+	n.log.Warn("this node answers requests to any name, as it did before its upgrade; to refuse other names, " +
+		"add your proxy's name or localhost to --trusted-hosts (with Compose: DUNLIN_TRUSTED_HOSTS)")
+	return true
 }
 
 func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), n.gate, n.peers} }

@@ -397,4 +397,8 @@ func TestOnlyADirectoryOfAReleaseWithoutNamesIsInherited(t *testing.T) {
 	reopen("an earlier release", true)
 	s.rebuildNames("test")
 	reopen("a later restart", true)
+	if err := d.EndInheritance(); err != nil {
+		t.Fatal(err)
+	}
+	reopen("the end of the inheritance", false)
 }

@@ -68,7 +68,7 @@ func (s *Store) loadNames() error {
 var namedPositionKey = []byte{spacePosition, spaceName}
 
 // noticeEarlierReplay durably distrusts the names if an earlier release has saved the position. Its replay derives no names, and it may
-// have ended before it rewrote dunlin.json. If such a release has rewritten the file, too, the directory is inherited.
+// have ended before it rewrote dunlin.json.
 func (s *Store) noticeEarlierReplay(saved position) error {
 	txn := s.index.Snapshot()
 	defer txn.Discard()
@@ -76,11 +76,8 @@ func (s *Store) noticeEarlierReplay(saved position) error {
 	if err != nil || bytes.Equal(e.Value, encodePosition(saved)) {
 		return err
 	}
-	if m := s.dir.marked(); m.Store && m.NamesFrame == 0 && !m.Inherited {
-		return s.dir.mark(func(m *marker) { m.Inherited = true })
-	}
-	if saved.next == 0 {
-		return nil
+	if err := s.dir.noticeInheritance(); err != nil || saved.next == 0 {
+		return err
 	}
 	return s.noteNames(0)
 }
