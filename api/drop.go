@@ -66,11 +66,11 @@ func (a *api) dropBucket(w http.ResponseWriter, r *http.Request, q web.Query) *w
 	}
 	l.ReadOptions = c.ReadOptions
 	doc, p := a.deleteListed(r, l, each)
+	if p == nil || p.Outcome == peer.Indeterminate {
+		a.recordDrop(r, l.Bucket)
+	}
 	if p != nil {
 		return p
-	}
-	if doc.Next == "" {
-		a.recordDrop(r, l.Bucket)
 	}
 	if doc.Next == "" && !keep {
 		if doc.Missing, p = a.admin.ResetBucket(r, l.Bucket, l.Timeout); p != nil {
@@ -81,7 +81,7 @@ func (a *api) dropBucket(w http.ResponseWriter, r *http.Request, q web.Query) *w
 	return web.WriteJSON(w, doc.status(), doc)
 }
 
-// recordDrop notes that a bucket's keys are all deleted. A failure does not fail the drop, which may be what frees the disk.
+// recordDrop notes a drop, even an unfinished one. A failure does not fail the drop, which may be what frees the disk.
 func (a *api) recordDrop(r *http.Request, bucket string) {
 	if a.deps.Drops == nil {
 		return

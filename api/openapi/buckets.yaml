@@ -23,7 +23,7 @@ paths:
         '200':
           description: The properties, with the defaults of those that are not set
           headers:
-            Dunlin-Dropped: {description: When the bucket was last dropped, schema: {type: string, format: date-time}}
+            Dunlin-Dropped: {description: 'When the bucket was last dropped (RFC 3339), or `never`', schema: {type: string}}
           content: &properties
             application/json:
               schema: {$ref: '#/components/schemas/BucketProperties'}

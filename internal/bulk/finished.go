@@ -10,13 +10,13 @@ const maxOpen = 100_000
 
 // finished says which records of an input need no further write. Their keys belong to the application from then on.
 type finished struct {
-	Fields  string         `json:"fields"`         // how the records were read
-	Records int64          `json:"records"`        // how many were read
-	Chain   string         `json:"chain"`          // digest of their digests
-	Open    map[int64]bool `json:"open,omitempty"` // numbers of those that were refused, or have had no result
+	Fields  string           `json:"fields"`         // how the records were read
+	Records int64            `json:"records"`        // how many were read
+	Chain   string           `json:"chain"`          // digest of their digests
+	Open    map[int64]string `json:"open,omitempty"` // digests of those that were refused, or have had no result
 
 	Type    *string   `json:"type,omitempty"`   // of the bucket; nil: unknown
-	Dropped time.Time `json:"dropped,omitzero"` // the bucket's last drop before the import
+	Dropped time.Time `json:"dropped,omitzero"` // drops up to this time were before the import
 
 	// Only releases up to 0.3 wrote these.
 	Done   map[int64]string `json:"done,omitempty"`   // digests of finished records after Records
@@ -38,7 +38,8 @@ func chain(before, next string) string { return digest([]byte(before + next)) }
 // begin takes the next record of the input, and reports whether it is still to be written.
 func (f *finished) begin(l line) (open bool) {
 	if l.number <= f.Records {
-		return f.Open[l.number]
+		_, open = f.Open[l.number]
+		return open
 	}
 	sum, done := f.Done[l.number]
 	open = !l.blank && (!done || sum != l.digest)
@@ -48,15 +49,15 @@ func (f *finished) begin(l line) (open bool) {
 	f.Records, f.Chain = l.number, chain(f.Chain, l.digest)
 	if open {
 		if f.Open == nil {
-			f.Open = map[int64]bool{}
+			f.Open = map[int64]string{}
 		}
-		f.Open[l.number] = true
+		f.Open[l.number] = l.digest
 	}
 	return open
 }
 
 // end notes that a record needs no further write.
-func (f *finished) end(l line) { delete(f.Open, l.number) }
+func (f *finished) end(number int64) { delete(f.Open, number) }
 
 // some reports whether a record is finished.
 func (f *finished) some() bool { return f.Records > int64(len(f.Open)) }

@@ -40,7 +40,7 @@ type ImportOptions struct {
 
 	Cluster string // names the cluster in the state file
 	Bucket  string
-	Writer  WriterOptions // the import sets Empty and Note. Only NoSiblings passes over the records that earlier runs finished
+	Writer  WriterOptions // the import sets Empty and Note. Only NoSiblings passes over the records of a run that has ended
 
 	State   string // file for the progress; empty: none
 	Restart bool   // ignore the progress in State
@@ -82,14 +82,15 @@ type Import struct {
 	earlier int64 // its state.Through
 	idle    bool  // earlier runs have finished the whole input
 
-	mu       sync.Mutex // guards all below
-	state    state
-	progress Progress
-	noted    struct{ dropped, twice bool } // the notes that the user has
-	last     int64                         // number of the record that was read last
-	pending  map[int64]bool                // numbers of the records that wait for their result
-	acked    *os.File                      // nil without opt.Acked
-	ackText  *bufio.Writer
+	mu         sync.Mutex // guards all below
+	state      state
+	superseded *finished // stands in for state.Finished in the file; see beginOtherInput
+	progress   Progress
+	noted      struct{ dropped, twice bool } // the notes that the user has
+	last       int64                         // number of the record that was read last
+	pending    map[int64]bool                // numbers of the records that wait for their result
+	acked      *os.File                      // nil without opt.Acked
+	ackText    *bufio.Writer
 }
 
 // OpenImport reads the state of an earlier run, and recognises the format of the input.
@@ -275,6 +276,7 @@ func (im *Import) admit(l line) bool {
 	im.last = l.number
 	switch open := im.state.Finished.begin(l); {
 	case l.blank:
+		im.state.Finished.end(l.number)
 		im.progress.Done += l.length
 		return false
 	case !open:
@@ -290,7 +292,7 @@ func (im *Import) admit(l line) bool {
 		im.refuse(l, l.err)
 		return false
 	}
-	im.pending[l.number] = true
+	im.pending[l.number], im.superseded = true, nil
 	return true
 }
 
@@ -345,7 +347,7 @@ func (im *Import) finish(l line, r Result) error {
 		im.refuse(l, r.Err)
 	}
 	if r.Outcome != Refused {
-		im.state.Finished.end(l)
+		im.state.Finished.end(l.number)
 	}
 	if r.Others && !kept && r.Outcome != Refused {
 		p.Siblings, p.SiblingKey = p.Siblings+1, l.Key
@@ -395,7 +397,11 @@ func (im *Import) save() error {
 		through = min(through, number-1)
 	}
 	im.state.Through = max(through, im.earlier)
-	if err := im.state.write(im.opt.State); !im.idle { // an idle run has nothing to lose, and its directory may be read-only
+	st := im.state
+	if im.superseded != nil {
+		st.Finished = *im.superseded
+	}
+	if err := st.write(im.opt.State); !im.idle { // an idle run has nothing to lose, and its directory may be read-only
 		return err
 	}
 	return nil

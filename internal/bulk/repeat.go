@@ -1,6 +1,7 @@
 package bulk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,14 +22,28 @@ func (im *Import) beginAnew(cause string) {
 	im.state.Finished, im.state.Reused, im.idle = finished{Fields: im.opt.describeFields()}, im.resumed, false
 }
 
+// beginOtherInput is beginAnew for an input that may be a mistake, such as the empty output of a failed download.
+// The state file keeps the finished records until this input has something to write.
+func (im *Import) beginOtherInput(cause string) {
+	if im.state.Finished.some() {
+		im.superseded = new(im.state.Finished)
+	}
+	im.beginAnew(cause)
+}
+
 // checkInput begins anew unless the input starts with the records that earlier runs have read. It returns the whole input.
 func (im *Import) checkInput() (io.Reader, error) {
 	in, earlier := im.opt.Input, im.state.Finished
-	if im.opt.Writer.Existing != NoSiblings || earlier.Fields != im.opt.describeFields() {
+	existing := im.opt.Writer.Existing
+	continues := im.resumed && im.state.Existing == existing
+	switch im.state.Existing = existing; {
+	case existing != NoSiblings && !continues:
 		im.beginAnew("")
 		return in, nil
-	}
-	if earlier.Records == 0 {
+	case earlier.Fields != im.opt.describeFields():
+		im.beginOtherInput("the fields or encodings have changed")
+		return in, nil
+	case earlier.Records == 0:
 		return in, nil
 	}
 	if file, ok := in.(io.Seeker); ok {
@@ -50,14 +65,16 @@ func (im *Import) checkInput() (io.Reader, error) {
 	return io.MultiReader(again, in), nil
 }
 
-// compareInput reads as many records as earlier runs did, and begins anew if they differ.
+// compareInput reads as many records as earlier runs did, and begins anew if a finished one differs.
+// The user may have corrected the others.
 func (im *Import) compareInput(in io.Reader) error {
 	reader, err := (&source{Source: im.opt.Source}).open(in)
 	if err != nil {
 		return err
 	}
-	earlier, sum := im.state.Finished, ""
-	for range earlier.Records {
+	f := &im.state.Finished
+	then, now, open := "", "", map[int64]string{} // the chains with the old and the new text of the open records
+	for number := int64(1); number <= f.Records; number++ {
 		text, _, err := reader.next()
 		if _, unreadable := errors.AsType[*os.PathError](err); unreadable {
 			return err
@@ -65,11 +82,17 @@ func (im *Import) compareInput(in io.Reader) error {
 		if err != nil && !isBadRecord(err) {
 			break
 		}
-		sum = chain(sum, digest(text))
+		sum := digest(text)
+		if f.Open[number] != "" {
+			open[number] = sum
+		}
+		then, now = chain(then, cmp.Or(f.Open[number], sum)), chain(now, sum)
 	}
-	if sum != earlier.Chain {
-		im.beginAnew("the file has changed")
-	} else if len(earlier.Open) == 0 && !im.resumed {
+	if then != f.Chain {
+		im.beginOtherInput("the file has changed")
+		return nil
+	}
+	if f.Chain, f.Open = now, open; len(open) == 0 && !im.resumed {
 		_, _, err := reader.next()
 		im.idle = errors.Is(err, io.EOF)
 	}
@@ -83,8 +106,9 @@ func (im *Import) checkBucket(w *Writer) (err error) {
 	}
 	b := w.client.Bucket(im.opt.Bucket)
 	var dropped time.Time
+	var known bool
 	err = w.persist("bucket "+im.opt.Bucket, func(ctx context.Context) (err error) {
-		if dropped, err = b.LastDrop(ctx); err != nil && mayPass(err) { // a proxy may show keys alone
+		if dropped, known, err = b.LastDrop(ctx); err != nil && mayPass(err) { // a proxy may show keys alone
 			return err
 		}
 		return nil
@@ -100,6 +124,12 @@ func (im *Import) checkBucket(w *Writer) (err error) {
 		im.beginAnew("the bucket's type has changed")
 	case w.opt.Empty || f.some() && lacksKeys(w.ctx, b, im.kind):
 		im.beginAnew("the bucket has lost all its keys")
+	}
+	if !known && f.Records == 0 { // another node may show an earlier drop to the next run
+		dropped = time.Now().Add(ClockMargin)
+	}
+	if f.Failed > 0 {
+		im.opt.Note("the last import has not recorded which records it refused; --restart tries all records again")
 	}
 	if f.Type = &im.kind.typeName; dropped.After(f.Dropped) {
 		f.Dropped = dropped

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -158,4 +159,51 @@ func TestASpoolReturnsWhatOutgrewItsMemory(t *testing.T) {
 	if got, _ := io.ReadAll(r); err != nil || string(got) != head+"ab" || s.tail == nil {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
+}
+
+func TestAMistakenRunKeepsTheProgress(t *testing.T) {
+	s := newSeeder(t, testnode.Start(t), "b", client.Properties{"conflict": "lww"})
+	s.run(strings.NewReader(seed), 0, seeded)
+	s.use()
+	s.run(strings.NewReader(""), 0, used)
+	s.run(strings.NewReader("key,value\nann\n"), 1, used)
+	s.run(strings.NewReader(seed), 0, used)
+}
+
+func TestCorrectingARefusedRecordRepeatsNoOther(t *testing.T) {
+	s := newSeeder(t, testnode.Start(t), "b", client.Properties{"type": "counter"})
+	const text = "key,value\ndog,%s\nann,100\n%s\nbob,200\n"
+	s.run(strings.NewReader(fmt.Sprintf(text, "x", "cat")), 2, seeded)
+	s.use()
+	for range 2 {
+		s.run(strings.NewReader(fmt.Sprintf(text, "1", "cat,3")), 0, map[string]string{"ann": "70", "cat": "3", "dog": "1"})
+	}
+}
+
+func TestAStoppedImportWithAChoiceGoesOn(t *testing.T) {
+	s := newSeeder(t, testnode.Start(t), "b", client.Properties{})
+	s.opt.Writer.Existing = Replace
+	_, _, _ = runImport(t, s.c, s.opt, io.MultiReader(strings.NewReader(seed), iotest.ErrReader(errors.New("broken"))))
+	s.use()
+	s.run(strings.NewReader(seed), 0, used)
+	s.run(strings.NewReader(seed), 0, seeded)
+}
+
+func TestADropThatAnOlderNodeHidIsNoNewOne(t *testing.T) {
+	c := testnode.Start(t)
+	s := newSeeder(t, c, "b", client.Properties{})
+	if _, err := s.b.Drop(t.Context(), client.Drop{}); err != nil {
+		t.Fatal(err)
+	}
+	s.c = throughProxy(t, c, func(w http.ResponseWriter, r *http.Request, _ []byte, node http.Handler) {
+		if r.URL.Path == "/buckets/b" {
+			fmt.Fprint(w, `{"n":1,"r":"quorum"}`)
+		} else {
+			node.ServeHTTP(w, r)
+		}
+	})
+	s.run(strings.NewReader(seed), 0, seeded)
+	s.use()
+	s.c = c
+	s.run(strings.NewReader(seed), 0, used)
 }

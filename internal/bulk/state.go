@@ -13,12 +13,13 @@ import (
 
 // state is what a run of an import leaves for the next run into the same bucket.
 type state struct {
-	Format   int    `json:"format"`
-	Cluster  string `json:"cluster"` // its id; empty if an early release wrote the file
-	Bucket   string `json:"bucket"`
-	Source   string `json:"source"`   // random; part of each Idempotency-Key
-	Through  int64  `json:"through"`  // all records up to this one have had a result
-	Complete bool   `json:"complete"` // no write was under way at the end
+	Format   int      `json:"format"`
+	Cluster  string   `json:"cluster"` // its id; empty if an early release wrote the file
+	Bucket   string   `json:"bucket"`
+	Source   string   `json:"source"`   // random; part of each Idempotency-Key
+	Through  int64    `json:"through"`  // all records up to this one have had a result
+	Complete bool     `json:"complete"` // no write was under way at the end
+	Existing Existing `json:"existing"` // of the last run
 	// Reused says that the import began anew under this Source. A node may then remember a write that has to be done again.
 	Reused   bool     `json:"reused,omitempty"`
 	Finished finished `json:"finished,omitzero"` // release 0.4 wrote none

@@ -85,7 +85,7 @@ type Result struct {
 // of one key become siblings under each choice, if fewer than recentCount keys lie between them.
 type Existing int
 
-// The choices for existing values.
+// The choices for existing values. The state of an import stores their numbers.
 const (
 	Add        Existing = iota // write beside them
 	AddMissing                 // write beside them, except for values that the key holds
@@ -193,7 +193,7 @@ func (w *Writer) hashOf(r Record) uint64 {
 
 // skip takes a record that an earlier run has written, so that later records of its key join it.
 func (w *Writer) skip(r Record) {
-	if len(r.Values) > 0 {
+	if len(r.Values) > 0 && w.opt.Existing != Keep { // Keep may have left the record out
 		w.accept(&task{Record: r, hash: w.hashOf(r)})
 	}
 }
