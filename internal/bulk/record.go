@@ -36,6 +36,8 @@ func (s *source) fields(object []byte, valueField string) (fields, error) {
 	for name, item := range members(object) {
 		if field := s.cased[name]; field != "" && describes(field, item) {
 			name = field
+		} else if field != "" && !s.Raw {
+			s.note(name, "%q is not stored where it holds %s; cells that make sense as %q have that meaning", name, shorten(item), field)
 		}
 		switch {
 		case s.Raw && name != s.KeyField && name != "key_encoding":
@@ -78,7 +80,7 @@ func describes(field string, cell []byte) bool {
 	case field == "content_encoding":
 		return slices.Contains([]string{"gzip", "deflate", "br", "zstd", "compress"}, text)
 	default:
-		return strings.HasSuffix(field, "encoding") && (text == "base64" || text == "utf-8")
+		return text == "base64" || text == "utf-8"
 	}
 }
 

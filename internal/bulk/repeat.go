@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
@@ -40,6 +41,10 @@ func (im *Import) checkInput() (io.Reader, error) {
 	case existing != NoSiblings && !continues:
 		im.beginAnew("")
 		return in, nil
+	case im.state.unidentified:
+		im.opt.Note("release 0.4 has not recorded which records it imported, so this run imports all of them again")
+		im.beginAnew("")
+		return in, nil
 	case earlier.Fields != im.opt.describeFields():
 		im.beginOtherInput("the fields or encodings have changed")
 		return in, nil
@@ -55,12 +60,13 @@ func (im *Import) checkInput() (io.Reader, error) {
 			return in, err
 		}
 	}
+	im.spool.dir = filepath.Dir(im.opt.State)
 	if err := im.compareInput(io.TeeReader(in, &im.spool)); err != nil {
 		return nil, err
 	}
 	again, err := im.spool.reader()
 	if err != nil {
-		return nil, fmt.Errorf("keeping a copy of the pipe to compare it with the last import: %w; import a file, or set TMPDIR", err)
+		return nil, fmt.Errorf("keeping a copy of the pipe beside --state, to compare it with the last import: %w; import a file", err)
 	}
 	return io.MultiReader(again, in), nil
 }

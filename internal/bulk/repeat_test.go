@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"testing/iotest"
 
@@ -206,4 +207,24 @@ func TestADropThatAnOlderNodeHidIsNoNewOne(t *testing.T) {
 	s.use()
 	s.c = c
 	s.run(strings.NewReader(seed), 0, used)
+}
+
+func TestParallelImportsShareAStateFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "state")
+	var all sync.WaitGroup
+	for bucket := range 4 {
+		all.Go(func() {
+			for through := range int64(5) {
+				if err := (state{Format: 1, Bucket: fmt.Sprint(bucket), Through: through}).write(path); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	all.Wait()
+	for bucket := range 4 {
+		if st, _, err := readState(ImportOptions{State: path, Bucket: fmt.Sprint(bucket)}); err != nil || st.Through != 4 {
+			t.Errorf("%+v, %v", st, err)
+		}
+	}
 }

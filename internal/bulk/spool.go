@@ -9,6 +9,7 @@ import (
 // spool keeps what was read from a pipe, so that it can be read again. The first heldBytes stay in memory, and the rest
 // goes to a temporary file.
 type spool struct {
+	dir  string // of the temporary file
 	head bytes.Buffer
 	tail *os.File
 	err  error
@@ -20,7 +21,7 @@ func (s *spool) Write(p []byte) (int, error) {
 		return s.head.Write(p)
 	}
 	if s.tail == nil && s.err == nil {
-		if s.tail, s.err = os.CreateTemp("", "dunlin-import-"); s.err == nil {
+		if s.tail, s.err = os.CreateTemp(s.dir, "dunlin-import-"); s.err == nil {
 			s.err = os.Remove(s.tail.Name())
 		}
 	}

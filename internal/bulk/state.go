@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 )
 
 // state is what a run of an import leaves for the next run into the same bucket.
@@ -26,6 +27,8 @@ type state struct {
 
 	// Others are the states of imports of the same file into other buckets or clusters, with the latest first.
 	Others []state `json:"others,omitempty"`
+
+	unidentified bool // an earlier run has finished records, but Finished does not say which
 }
 
 const (
@@ -40,16 +43,18 @@ func readState(c ImportOptions) (st state, resumed bool, err error) {
 	if err != nil && !c.Restart {
 		return st, false, err
 	}
-	same := func(s state) bool { return s.Cluster == c.Cluster && s.Bucket == c.Bucket }
-	if i := slices.IndexFunc(all, same); i >= 0 && !c.Restart {
+	if i := slices.IndexFunc(all, st.sameTarget); i >= 0 && !c.Restart {
 		st, resumed = all[i], !all[i].Complete
+		st.unidentified = st.Through > 0 && st.Finished.Fields == ""
 	}
 	if !resumed {
 		st.Source, st.Through, st.Complete, st.Reused = rand.Text(), 0, false, false
 	}
-	all = slices.DeleteFunc(all, same)
-	st.Others = all[:min(len(all), maxOthers)]
 	return st, resumed, nil
+}
+
+func (st state) sameTarget(other state) bool {
+	return st.Cluster == other.Cluster && st.Bucket == other.Bucket
 }
 
 // readStates returns all states in a file, with the latest first.
@@ -79,36 +84,51 @@ func readStates(path string) ([]state, error) {
 	return all, nil
 }
 
-// write stores the state so that it survives a crash at any moment.
-func (st *state) write(path string) error {
-	text, err := json.Marshal(st)
-	if err != nil {
-		return err
-	}
-	tmp := path + ".tmp"
-	err = writeSynced(tmp, append(text, '\n'))
-	if err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err == nil {
-		err = SyncDir(filepath.Dir(path))
-	}
-	if err != nil {
+// write stores the state so that it survives a crash at any moment. It keeps the states of other imports, which may run at the same time.
+func (st state) write(path string) error {
+	if err := st.replace(path); err != nil {
 		return fmt.Errorf("--state: %w; give --state a file that can be written", err)
 	}
 	return nil
 }
 
-func writeSynced(path string, text []byte) (err error) {
-	f, err := os.Create(path)
+func (st state) replace(path string) (err error) {
+	tmp, err := createLocked(path + ".tmp")
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	if _, err := f.Write(text); err != nil {
+	defer func() { err = errors.Join(err, tmp.Close()) }()
+	others, _ := readStates(path) // --restart replaces a damaged file
+	others = slices.DeleteFunc(others, st.sameTarget)
+	st.Others = others[:min(len(others), maxOthers)]
+	if err := errors.Join(tmp.Truncate(0), json.NewEncoder(tmp).Encode(st), tmp.Sync()); err != nil {
 		return err
 	}
-	return f.Sync()
+	if err := os.Rename(tmp.Name(), path); err != nil {
+		return err
+	}
+	return SyncDir(filepath.Dir(path))
+}
+
+// createLocked opens or creates a file, and waits for its lock. It starts again if the last holder has renamed the file.
+func createLocked(path string) (*os.File, error) {
+	for {
+		f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o666)
+		if err != nil {
+			return nil, err
+		}
+		if syscall.Flock(int(f.Fd()), syscall.LOCK_EX) != nil { // some file systems have no locks
+			return f, nil
+		}
+		locked, err := f.Stat()
+		if err != nil {
+			return nil, errors.Join(err, f.Close())
+		}
+		if named, err := os.Stat(path); err == nil && os.SameFile(locked, named) {
+			return f, nil
+		}
+		_ = f.Close() // nothing was written
+	}
 }
 
 // SyncDir makes a rename in dir durable.

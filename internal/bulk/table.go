@@ -57,7 +57,7 @@ func (s *source) columns(r row) []string {
 // casedColumns finds the columns that spell a describing field in another letter case.
 func (s *source) casedColumns(names []string) map[string]string {
 	cased := map[string]string{}
-	for _, field := range describing {
+	for _, field := range []string{"key_encoding", "encoding", "content_type", "content_encoding", "expires"} {
 		like := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !strings.EqualFold(name, field) })
 		if len(like) == 1 && !slices.Contains([]string{field, s.KeyField, s.ValueField}, like[0]) {
 			cased[like[0]] = field
