@@ -119,7 +119,13 @@ type jobCluster struct {
 // newJobCluster starts the nodes, and runs the setup of each job.
 func newJobCluster(t *testing.T, program string, jobs []job) *jobCluster {
 	c := &jobCluster{flock: newFlock(t, 3), jobs: forEachKind(jobs), dir: t.TempDir()}
-	for _, p := range c.nodes {
+	for i, p := range c.nodes {
+		// The ids decide which keys of a bucket with n=2 lose a replica with n3. So all programs get the same ids.
+		marker := fmt.Sprintf(`{"format":2,"node":"%032x","cluster":"e2e","created":"2026-01-01T00:00:00Z"}`, 0x81+i)
+		if err := os.Mkdir(p.dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		overwrite(t, filepath.Join(p.dir, "dunlin.json"), marker)
 		p.env = append(p.env, "DUNLIN_SECRET="+upgradeSecret, "DUNLIN_PARTITIONS=16", "DUNLIN_TRUSTED_HOSTS=private") // as with Compose
 	}
 	c.use(program)
