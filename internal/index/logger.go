@@ -66,5 +66,6 @@ func (l logger) Debugf(format string, args ...any) {
 		if l.x.pace != nil {
 			l.x.pace.pause(args[3].(time.Duration))
 		}
+		l.x.awaitRoom()
 	}
 }

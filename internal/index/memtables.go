@@ -103,16 +103,19 @@ func (x *Index) update(fn func(Txn) error) error {
 	return err
 }
 
-// LogBytes is what the logs of memtables in a directory take, which are sparse.
+// LogBytes estimates what the memtables of an ended process held. All but the newest were full. The sparse log of the newest shows
+// its size only if an earlier release has written that log.
 func LogBytes(dir string) (n uint64) {
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return 0
 	}
+	var full uint64
 	for _, file := range files {
 		if !IsLog(file.Name()) {
 			continue
 		}
+		n, full = max(n, full), full+LeastMemtable
 		info, err := file.Info()
 		if err != nil {
 			continue // written to a table meanwhile

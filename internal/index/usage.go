@@ -2,7 +2,7 @@ package index
 
 // Usage is what the index has on the disk, in bytes.
 type Usage struct {
-	Logs   uint64 // of memtables that are not written to tables
+	Logs   uint64 // of memtables that are not written to tables yet
 	Level0 uint64
 	Base   uint64 // the level that level 0 is compacted into
 	Tables uint64 // of all levels
@@ -23,7 +23,7 @@ func (u Usage) Reserve() uint64 {
 // Usage measures what the index has on the disk. It also works while the index is being closed.
 func (x *Index) Usage() Usage {
 	u := x.tables()
-	u.Logs = LogBytes(x.db.Opts().Dir)
+	u.Logs = x.logs.size()
 	return u
 }
 

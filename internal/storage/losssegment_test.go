@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
@@ -158,7 +157,7 @@ func TestAnUpgradedIndexWithoutFramesDoesNotGoBack(t *testing.T) {
 		if info, err := os.Stat(filepath.Join(data, index.Manifest)); err == nil {
 			size = info.Size()
 		}
-		x, err := index.Open(data, index.Options{Logger: slog.New(slog.DiscardHandler)})
+		x, err := index.Open(data, asInFormat1)
 		must(t, err)
 		b := x.Bulk()
 		must(t, errors.Join(b.Set(metaKey(name), seal(metaMagic, name, []byte("x"))), b.Commit(), x.Close(closeLimit)))

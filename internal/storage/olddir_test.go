@@ -132,7 +132,7 @@ func TestKilledInADirectoryWithBrackets(t *testing.T) {
 // logs.
 func TestWrittenAfterAKilledUpgrade(t *testing.T) {
 	dir, killed := unpack(t, "datadir-v1.tar.gz"), t.TempDir()
-	x, err := index.Open(filepath.Join(dir, dataName), index.Options{Logger: slog.New(slog.DiscardHandler)})
+	x, err := index.Open(filepath.Join(dir, dataName), asInFormat1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -197,7 +197,7 @@ func TestAnUpgradedIndexThatWasCompactedOpens(t *testing.T) {
 	// Runs of the earlier release: each leaves a table. They store a hint, and the last one deletes it.
 	const runs = 8
 	for i := range runs {
-		x, err := index.Open(data, index.Options{Logger: log, Tune: func(s *index.Settings) { s.Compactors = 0 }})
+		x, err := index.Open(data, index.Options{Logger: log, Tune: func(s *index.Settings) { s.Compactors, s.WriteLogs = 0, true }})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -232,7 +232,7 @@ func TestAnUpgradedIndexWithAPositionDoesNotGoBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x, err := index.Open(data, index.Options{Logger: log}) // a second run of the earlier release
+	x, err := index.Open(data, asInFormat1) // a second run of the earlier release
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -273,7 +273,7 @@ func TestADamagedLogOfFormat1IsNoticed(t *testing.T) {
 			must(t, err)
 			m.CleanStop, m.Durability = false, Fsync.String()
 			must(t, m.write(dir))
-			x, err := index.Open(filepath.Join(dir, dataName), index.Options{Logger: slog.New(slog.DiscardHandler)})
+			x, err := index.Open(filepath.Join(dir, dataName), asInFormat1)
 			must(t, err)
 			defer x.Close(time.Minute)
 			for _, e := range [][2][]byte{{metaKey("early"), seal(metaMagic, "early", []byte("first commit"))}, {record.EncodeKey(k), stored}} {
@@ -299,3 +299,6 @@ func TestADamagedLogOfFormat1IsNoticed(t *testing.T) {
 		})
 	}
 }
+
+// asInFormat1 opens an index whose commits are in badger's logs.
+var asInFormat1 = index.Options{Logger: slog.New(slog.DiscardHandler), Tune: func(s *index.Settings) { s.WriteLogs = true }}
