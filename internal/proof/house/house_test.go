@@ -32,6 +32,8 @@ var floors = map[string]int{
 	"internal/events":           0,
 	"internal/vitals":           0,
 	"internal/freeze":           0,
+	"internal/logqueue":         0,
+	"internal/ailment":          0, // faults that tests and the laboratory put into a node
 	"internal/proof/browser":    0, // in a module of its own
 	"internal/proof/openapi":    0, // in a module of its own
 	"internal/fleet":            0, // runs processes
@@ -58,6 +60,7 @@ var floors = map[string]int{
 	"internal/proof/peernet":    3, // a network in memory, for the tests of protocols
 	"internal/spread":           3,
 	"internal/survey":           3,
+	"internal/health":           3,
 	"internal/proof/testnet":    4, // for tests
 	"internal/storage":          3,
 	"internal/transport":        3,

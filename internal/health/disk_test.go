@@ -1,0 +1,47 @@
+package health
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/dunlindb/dunlin/internal/replica"
+)
+
+// Each letter of a script is a tick. The disk has: w written; h a write open that does not end; b written, and a write open;
+// f failed; . done nothing. The verdict is: s stalled; f failing; . well. A capital asks for a probe.
+func TestDiskWatch(t *testing.T) {
+	for name, c := range map[string]struct{ script, want string }{
+		"busy":                 {"bbbbbbbb", "........"},
+		"idle":                 {"w...w...", "...P...P"},
+		"a short pause":        {"whhhhw", "......"},
+		"a stall, and its end": {"whhhhhh" + strings.Repeat("w", 12), ".....ss" + strings.Repeat("s", 11) + "."},
+		"slow all the time":    {"whhhhhbhhhhbhhhh", ".....sssssssssss"},
+		"a failure":            {"wf" + strings.Repeat("w", 12), ".f" + strings.Repeat("f", 11) + "."},
+		"no write after it":    {"f" + strings.Repeat(".", 14), "fff" + strings.Repeat("F", 12)},
+	} {
+		var w diskWatch
+		var a replica.DiskActivity
+		got := ""
+		for _, event := range c.script {
+			if a.Open = 0; event == 'h' || event == 'b' {
+				a.Open = 1
+			}
+			if event == 'w' || event == 'b' || event == 'f' {
+				a.Ended, a.Failing = a.Ended+1, event == 'f'
+			}
+			if event == 'f' {
+				a.Failed, a.Err = a.Failed+1, errors.New("read-only file system")
+			}
+			probe := w.observe(a)
+			letter := map[Sickness]string{"": ".", DiskStalled: "s", DiskFailing: "f"}[w.sickness]
+			if probe {
+				letter = strings.ToUpper(strings.ReplaceAll(letter, ".", "p"))
+			}
+			got += letter
+		}
+		if got != c.want {
+			t.Errorf("%s: %s gives\n%s, want\n%s", name, c.script, got, c.want)
+		}
+	}
+}
