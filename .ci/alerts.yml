@@ -130,6 +130,21 @@ tests:
               summary: The clock of n2 differs from that of Prometheus by 5s
               action: *action
 
+  - name: the disk of n1 stalls for good, and that of n2 for a moment
+    interval: 15s
+    input_series:
+      - {series: 'dunlin_node_sick{instance="n1",sickness="disk_stalled"}', values: 0x20 1x20}
+      - {series: 'dunlin_node_sick{instance="n1",sickness="disk_failing"}', values: 0x40}
+      - {series: 'dunlin_node_sick{instance="n2",sickness="disk_stalled"}', values: 0x28 1 1 0x10}
+    alert_rule_test:
+      - alertname: DunlinNodeSick
+        eval_time: 9m
+        exp_alerts:
+          - exp_labels: {instance: n1, sickness: disk_stalled, severity: ticket}
+            exp_annotations:
+              summary: n1 reports disk_stalled
+              action: Read the details in dunlin status. Check the disk, or correct the clock. While a disk is sick, stop no other node.
+
   - name: the backup job stops; n2 is new and has not heard of a backup yet
     interval: 1m
     input_series:

@@ -29,6 +29,9 @@ func refused(err error) bool { return peer.CodeOf(err) != 0 }
 // ErrRepairRunning is returned by Repair while another one, with another filter, is unfinished.
 var ErrRepairRunning = errors.New("another repair is running")
 
+// ErrNotPrimary is wrapped by the error of Repair for a partition of which this node is no primary.
+var ErrNotPrimary = errors.New("this node is no primary of it")
+
 // ErrNoLayout: this node does not know the cluster's layout yet.
 var ErrNoLayout = errors.New("this node does not know the cluster's layout yet")
 

@@ -83,7 +83,7 @@ func (s *Syncer) Repair(f Filter) (Progress, error) {
 	r := e.Base()
 	for _, p := range f.Partitions {
 		if p < 0 || p >= r.Partitions() || !r.IsPrimary(p, s.deps.Self) {
-			return s.RepairProgress(), fmt.Errorf("partition %d: this node is no primary of it", p)
+			return s.RepairProgress(), fmt.Errorf("partition %d: %w", p, ErrNotPrimary)
 		}
 	}
 	q := s.repairs

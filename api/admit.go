@@ -40,6 +40,7 @@ func (a *api) admit(rt *route, w *recorder, r *http.Request) *web.Problem {
 	if a.epochs() == nil {
 		return web.NewProblem(http.StatusServiceUnavailable, "not-ready", "no layout is known yet")
 	}
+	a.deps.Health.Settle()
 	if writes(r.Method) && !isForKeys(rt.path) { // a.write checks the writes of keys, when their values have arrived
 		if p := a.refuseAbandoned(r.Context(), false); p != nil {
 			return p

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/dunlindb/dunlin/api/web"
+	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/access"
 )
 
@@ -83,7 +84,8 @@ func (a *api) permit(rt *route, rec *recorder, r *http.Request) (p *web.Problem)
 		return rec.sender.must(rt.right.least, access.Everything)
 	case toUsers:
 		if rec.sender.anonymous {
-			return unauthenticated("this needs credentials on every node: those of an admin of all buckets, or of the operator, who has the nodes' --secret")
+			const detail = "this needs credentials on every node: those of an admin of all buckets, or of the operator, who has the nodes' --secret"
+			return unauthenticated(detail).Because(client.CauseNoCredentials)
 		}
 		return rec.sender.must(rt.right.least, access.Everything)
 	}
@@ -140,15 +142,16 @@ func (a *api) identify(r *http.Request) (sender, *web.Problem) {
 		return sender{Caller: c}, nil
 	}
 	reason, named := "this node needs credentials: send a token of the cluster as Authorization: Bearer dnl_…", access.Caller{}
+	cause := client.CauseNoCredentials
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
 		c, err := a.deps.Access.IdentifyName(r.TLS.VerifiedChains[0][0].Subject.CommonName)
 		if err == nil {
 			return sender{Caller: c}, nil
 		}
-		reason, named = err.Error(), c
+		reason, named, cause = err.Error(), c, ""
 	}
 	if a.required.Load() {
-		return sender{Caller: named}, unauthenticated(reason)
+		return sender{Caller: named}, unauthenticated(reason).Because(cause)
 	}
 	return sender{anonymous: true}, nil
 }

@@ -136,6 +136,9 @@ func (a *api) quorumFailure(q *peer.QuorumError, write bool) *web.Problem {
 		if r.Name == "" {
 			r.Name = a.nameOf(r.Node)
 		}
+		if r.Detail == "" && (r.Outcome == peer.WordPending || r.Outcome == peer.WordTimeout) && a.deps.Health.Avoids(r.Node) {
+			r.Detail = "its disk is stalled or failing"
+		}
 		p.Replicas = append(p.Replicas, web.Replica{Node: r.Name, Role: r.Role, Outcome: r.Outcome, Detail: r.Detail})
 	}
 	return p

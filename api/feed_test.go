@@ -42,6 +42,8 @@ func (w *world) newFeed(keys *kv.Service) *feed.Service {
 
 func (l *fakeLog) Alive(ring.NodeID) bool { return true }
 
+func (l *fakeLog) Trusted(ring.NodeID) bool { return true }
+
 func (l *fakeLog) CallWhileAlive(ctx context.Context, _ ring.NodeID, endpoint string, body []byte) ([]byte, error) {
 	return l.service.Handlers()[endpoint](ctx, apitest.Self, body)
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"net/http"
 	"runtime"
 
@@ -13,7 +14,7 @@ func (a *api) livez(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Pr
 
 // readyz answers 200 even if the disk is full. Otherwise a load balancer would send the node no reads either. Replicas with free
 // space coordinate the writes that this node gets. It answers 200 without a majority too, unless the check asks for one: reads with r=1
-// still work then.
+// still work then. It answers 503 while this node's disk is sick and others are sound. The node still serves what reaches it.
 //
 // Health checks have no credentials, or forgotten ones, so they are answered whatever they give. Where credentials are required, only
 // with them the answer has reasons.
@@ -24,6 +25,10 @@ func (a *api) readyz(w http.ResponseWriter, r *http.Request, _ web.Query) *web.P
 	}
 	_, refusal := a.identify(r)
 	err, reach := a.deps.Cluster.Ready(), a.reach()
+	verdict := a.deps.Health.Verdict()
+	if err == nil && verdict.Avoided {
+		err = errors.New("not ready: " + verdict.Disk.Text)
+	}
 	lacksQuorum := needsQuorum && reach.minority()
 	switch known := refusal == nil || !a.required.Load(); {
 	case (err != nil || lacksQuorum) && !known:
@@ -41,6 +46,9 @@ func (a *api) readyz(w http.ResponseWriter, r *http.Request, _ web.Query) *web.P
 	}
 	for _, line := range a.deps.Cluster.Degraded() {
 		text += "degraded: " + line + "\n"
+	}
+	for _, f := range verdict.Findings() {
+		text += "degraded: " + f.Text + "\n"
 	}
 	if warning := a.exposed(); warning != "" && r.URL.Query().Has("verbose") {
 		text += "warning: " + warning + "\n"

@@ -36,6 +36,7 @@ var hearsWords = map[session.Hears]string{session.Majority: wordMajority, sessio
 // clientSession is the session of a request.
 type clientSession struct {
 	session.Session
+	now      int64  // in Unix seconds; only of a session that the client has sent
 	until    int64  // when its reads no longer hear more replicas, in Unix seconds
 	serial   uint64 // the highest of the cookies
 	byHeader bool
@@ -44,8 +45,8 @@ type clientSession struct {
 }
 
 // sessionOf returns the session of a request; nil: it has none.
-func (t target) sessionOf(r *http.Request, q web.Query) (*clientSession, *web.Problem) {
-	s, p := parseSession(r, q, t.Props.Session)
+func (t target) sessionOf(r *http.Request, q web.Query, now func() time.Time) (*clientSession, *web.Problem) {
+	s, p := parseSession(r, q, t.Props.Session, now)
 	if s != nil && t.Regional() {
 		s.Regional, s.Hears = true, session.AsAsked
 	}
@@ -53,7 +54,7 @@ func (t target) sessionOf(r *http.Request, q web.Query) (*clientSession, *web.Pr
 }
 
 // parseSession reads the header or the cookies of a session. always: each client of the bucket has one.
-func parseSession(r *http.Request, q web.Query, always bool) (*clientSession, *web.Problem) {
+func parseSession(r *http.Request, q web.Query, always bool, now func() time.Time) (*clientSession, *web.Problem) {
 	text, given, p := oneHeader(r.Header, headerSession)
 	if p != nil {
 		return nil, p
@@ -63,10 +64,11 @@ func parseSession(r *http.Request, q web.Query, always bool) (*clientSession, *w
 		return nil, p
 	}
 	if given && wanted {
-		return sessionOfHeader(text)
+		return sessionOfHeader(text, now().Unix())
 	}
 	s := &clientSession{secure: overHTTPS(r)}
 	if cookies := r.Header["Cookie"]; len(cookies) > 0 && strings.Contains(strings.Join(cookies, ";"), cookieSession) {
+		s.now = now().Unix()
 		s.takeCookies(r.Cookies())
 	}
 	if _, said := q.Get("session"); said && !wanted || !wanted && !s.marked && len(s.Names) == 0 && s.Hears == session.AsAsked {
@@ -108,8 +110,8 @@ func overHTTPS(r *http.Request) bool {
 	return strings.EqualFold(strings.TrimSpace(first), "https")
 }
 
-func sessionOfHeader(text string) (*clientSession, *web.Problem) {
-	s := &clientSession{byHeader: true}
+func sessionOfHeader(text string, now int64) (*clientSession, *web.Problem) {
+	s := &clientSession{byHeader: true, now: now}
 	for _, item := range strings.Fields(text) {
 		name, value, _ := strings.Cut(item, "=")
 		if item != newSession && !s.take(name, value) {
@@ -138,7 +140,7 @@ func (s *clientSession) take(name, value string) bool {
 // hear has the reads hear more replicas until a time in Unix seconds. 1 is an hour from now: cookies and the Go client tell no time.
 func (s *clientSession) hear(h session.Hears, value string) bool {
 	until, err := strconv.ParseInt(value, 10, 64)
-	now := time.Now().Unix()
+	now := s.now
 	if until == 1 {
 		until = now + sessionSeconds
 	}
@@ -163,7 +165,7 @@ func (s *clientSession) answer(h http.Header, a session.Answer) {
 	if s.byHeader {
 		until := s.until
 		if c.Hears != session.AsAsked {
-			until = time.Now().Unix() + sessionSeconds
+			until = s.now + sessionSeconds
 		}
 		h[headerSession] = []string{textOf(s.With(c), until)}
 		return

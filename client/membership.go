@@ -78,6 +78,9 @@ type Transfers struct {
 	From             []string `json:"from"`
 	NotAnswering     []string `json:"not_answering"`
 	PartitionsToDrop int      `json:"partitions_to_drop"`
+
+	// WaitingForMembers names the members that the present step waits for. It is nil if the node is of release 0.4 or older.
+	WaitingForMembers []string `json:"waiting_for_members,omitzero"`
 }
 
 func (c Change) query() url.Values {

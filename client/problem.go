@@ -32,6 +32,13 @@ const (
 	OutcomeIndeterminate = "indeterminate" // some replicas may hold it; it may appear later
 )
 
+// Causes of a Problem. Nodes of release 0.4 and older name none.
+const (
+	CauseNoCredentials = "no-credentials" // 401: the request had no credentials
+	CauseNotPrimary    = "not-primary"    // 409 of a repair: the node is no primary of the partition
+	CauseNoAnswer      = "no-answer"      // 502: the member that the request names did not answer in time
+)
+
 // Problem is a refusal or failure that a node reported (RFC 9457).
 type Problem struct {
 	Type   string `json:"type"`
@@ -39,6 +46,7 @@ type Problem struct {
 	Status int    `json:"status"`
 	Detail string `json:"detail"`
 
+	Cause     string    `json:"cause,omitempty"`     // tells problems of one Type apart; may be empty
 	Parameter string    `json:"parameter,omitempty"` // the parameter at fault
 	Required  *int      `json:"required,omitempty"`  // replicas that had to answer
 	Acked     *int      `json:"acked,omitempty"`     // replicas that did

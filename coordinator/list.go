@@ -50,7 +50,7 @@ func (c *Coordinator) list(ctx context.Context, req ListRequest) (ListPage, erro
 		if err == nil {
 			found, end, more = mergeListings(replies, req.Reverse)
 		}
-		var live []string
+		var live []liveKey
 		if err == nil {
 			live, err = c.judge(ctx, found, req, need)
 		}
@@ -61,11 +61,13 @@ func (c *Coordinator) list(ctx context.Context, req ListRequest) (ListPage, erro
 			}
 			return ListPage{}, err
 		}
-		for i, key := range live {
-			page.Keys = append(page.Keys, key)
+		for i, l := range live {
+			if page.Keys = append(page.Keys, l.key); l.doubtful {
+				page.Doubtful = append(page.Doubtful, l.key)
+			}
 			if len(page.Keys) == req.Limit {
 				if i < len(live)-1 || more {
-					page.Next = key
+					page.Next = l.key
 				}
 				return page, nil
 			}
@@ -140,9 +142,15 @@ func (l listed) verdict(now int64, lastWriteWins bool) (live, certain bool) {
 	return !first.All.Over(now), true
 }
 
+// liveKey is a key that a listing shows.
+type liveKey struct {
+	key      string
+	doubtful bool // see ListRequest.Doubt
+}
+
 // judge returns the live ones of the found keys, in order. A value that fewer replicas list than the quorum has is read: the others may have had a
 // tombstone, and may have removed it while the first ones answered.
-func (c *Coordinator) judge(ctx context.Context, found []listed, req ListRequest, need quorum.Read) ([]string, error) {
+func (c *Coordinator) judge(ctx context.Context, found []listed, req ListRequest, need quorum.Read) ([]liveKey, error) {
 	r := req.R
 	switch {
 	case need.Region != "":
@@ -151,13 +159,17 @@ func (c *Coordinator) judge(ctx context.Context, found []listed, req ListRequest
 		r = need.R
 	}
 	now := c.now().UnixMilli()
-	live := make([]bool, len(found))
+	earliest := now - req.Doubt.Milliseconds()
+	live, doubtful := make([]bool, len(found)), make([]bool, len(found))
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(resolvers)
 	for i, l := range found {
-		ok, certain := l.verdict(now, req.LastWriteWins)
+		ok, certain := l.verdict(earliest, req.LastWriteWins)
 		if certain && (!ok || len(l.entries) >= need.R) {
-			live[i] = ok
+			if live[i] = ok; ok && earliest < now {
+				stillLive, _ := l.verdict(now, req.LastWriteWins)
+				doubtful[i] = !stillLive
+			}
 			continue
 		}
 		g.Go(func() error {
@@ -169,17 +181,18 @@ func (c *Coordinator) judge(ctx context.Context, found []listed, req ListRequest
 			if err != nil {
 				return err
 			}
-			live[i] = got.Object.Answer(now, req.LastWriteWins).Found()
+			live[i] = got.Object.Answer(earliest, req.LastWriteWins).Found()
+			doubtful[i] = earliest < now && !got.Object.Answer(now, req.LastWriteWins).Found()
 			return nil
 		})
 	}
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	keys := make([]string, 0, len(found))
+	keys := make([]liveKey, 0, len(found))
 	for i, l := range found {
 		if live[i] {
-			keys = append(keys, l.key)
+			keys = append(keys, liveKey{l.key, doubtful[i]})
 		}
 	}
 	return keys, nil

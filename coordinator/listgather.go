@@ -73,6 +73,8 @@ func (c *coverage) fail(cause peer.Cause, refused []peer.ReplicaOutcome, reason 
 }
 
 // gather asks each live member that counts for its share of a page. It returns once every partition has its quorum.
+//
+// A member with a sick disk answers at once, but lacks the latest writes. So its answer counts only after those of all other members.
 func (c *Coordinator) gather(ctx context.Context, e *ring.Epochs, q ListQuery, need quorum.Read) ([]listReply, error) {
 	r := e.Reading()
 	cover := c.newCoverage(r, q.Bucket, need)
@@ -83,13 +85,16 @@ func (c *Coordinator) gather(ctx context.Context, e *ring.Epochs, q ListQuery, n
 		reply listReply
 		err   error
 	}
-	results := make(chan result, len(cover.owned))
-	asked := 0
+	ofSound, ofSick := make(chan result, len(cover.owned)), make(chan result, len(cover.owned))
+	asked, sick := 0, 0
 	for _, m := range r.Members() {
 		if len(cover.owned[m.ID]) == 0 || !c.peers.Up(e, m.ID) {
 			continue
 		}
-		asked++
+		results := ofSound
+		if asked++; c.peers.Sick(m.ID) {
+			results, sick = ofSick, sick+1
+		}
 		share := q
 		share.Limit = cover.share(m.ID, q.Limit)
 		c.work.Go(func() {
@@ -104,6 +109,10 @@ func (c *Coordinator) gather(ctx context.Context, e *ring.Epochs, q ListQuery, n
 	for ; cover.open > 0; asked-- {
 		if asked == 0 {
 			return nil, cover.fail(causeOf(failures), refused, reason)
+		}
+		results := ofSound
+		if asked <= sick {
+			results = ofSick
 		}
 		select {
 		case res := <-results:

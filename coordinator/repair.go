@@ -123,7 +123,7 @@ func (c *Coordinator) repairWorker() {
 // repairOne merges the object into a replica. One that is refused for its round is dropped: what it was built from may have been
 // reaped since.
 func (c *Coordinator) repairOne(ctx context.Context, e *ring.Epochs, id ring.NodeID, j repairJob) {
-	if !e.Reading().IsPrimary(j.key.Partition, id) || !c.peers.Up(e, id) {
+	if !e.Reading().IsPrimary(j.key.Partition, id) || !c.peers.Up(e, id) || c.peers.Sick(id) { // a stalled disk would hold up the worker
 		return
 	}
 	var err error

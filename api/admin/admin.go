@@ -13,6 +13,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/events"
+	"github.com/dunlindb/dunlin/internal/health"
 	"github.com/dunlindb/dunlin/internal/lastbackup"
 	"github.com/dunlindb/dunlin/internal/lastdrop"
 	"github.com/dunlindb/dunlin/internal/peer"
@@ -89,6 +90,7 @@ type Deps struct {
 	Cluster    Cluster
 	Events     *events.List
 	Healing    Healing
+	Health     *health.Monitor // nil: disk and clock are taken for sound
 	Membership Membership
 	Peers      Peers
 	Vitals     *vitals.Recorder

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"slices"
 	"time"
@@ -127,8 +128,12 @@ func (a *API) askNamed(ctx context.Context, node string, c call, answer any) *we
 	if err == nil {
 		err = json.Unmarshal(body, answer)
 	}
-	if err != nil {
-		return web.NewProblem(http.StatusBadGateway, "member", node+" cannot be asked: "+err.Error())
+	if err == nil {
+		return nil
 	}
-	return nil
+	p := web.NewProblem(http.StatusBadGateway, "member", node+" cannot be asked: "+err.Error())
+	if errors.Is(err, context.DeadlineExceeded) {
+		p.Cause = client.CauseNoAnswer
+	}
+	return p
 }

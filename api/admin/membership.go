@@ -52,7 +52,8 @@ type Transfers struct {
 	Epoch   uint64
 	Live    []uint64 // epochs, oldest first; one: no change is under way
 	Settled uint64
-	Waiting []string // what the change waits for
+	Waiting []string      // what the change waits for
+	Awaited []ring.NodeID // the members that its present step waits for
 	// The other fields are about this node.
 	ToFill, Copied, Filled int // partitions: to fill, copied from an old owner, and from all of them
 	Objects, Bytes         int64
@@ -245,6 +246,6 @@ func (a *API) transfersNow() client.Transfers {
 		Epoch: t.Epoch, LiveEpochs: append([]uint64{}, t.Live...), SettledEpoch: t.Settled, Changing: len(t.Live) > 1, WaitingFor: append([]string{}, t.Waiting...),
 		PartitionsToFill: t.ToFill, PartitionsCopied: t.Copied, PartitionsFilled: t.Filled, PartitionsToDrop: t.ToDrop,
 		Objects: t.Objects, Bytes: t.Bytes, BytesPerSecond: t.BytesPerS, RemainingSeconds: t.Remaining.Seconds(),
-		From: a.namesOf(t.From), NotAnswering: a.namesOf(t.Silent),
+		From: a.namesOf(t.From), NotAnswering: a.namesOf(t.Silent), WaitingForMembers: a.namesOf(t.Awaited),
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/health"
 	"github.com/dunlindb/dunlin/internal/survey"
 	"github.com/dunlindb/dunlin/internal/vitals"
 	"github.com/dunlindb/dunlin/ring"
@@ -28,6 +29,7 @@ type report struct {
 	Ready     *bool             `json:"ready"`            // null: not known
 	Reason    string            `json:"reason,omitempty"` // why the node is not ready, or why it is not known whether it is
 	Degraded  []string          `json:"degraded,omitempty"`
+	Sickness  []health.Sickness `json:"sickness,omitempty"`
 	Version   string            `json:"version,omitempty"`
 	Access    string            `json:"access,omitempty"`  // open or required; older programs, which are open, leave it out
 	Warning   string            `json:"warning,omitempty"` // the node is open, and nobody has decided so
@@ -55,6 +57,8 @@ type overviewJSON struct {
 	Region  string          `json:"region,omitempty"` // of the node that asked
 	Regions []client.Region `json:"regions,omitempty"`
 	Clock   time.Time       `json:"clock"` // when this node had all answers
+	// ClusterTime is there if the node uses another time than Clock.
+	ClusterTime time.Time `json:"cluster_time,omitzero"`
 
 	Replication *survey.Replication `json:"replication,omitempty"` // absent if this node is not ready
 	LastBackup  time.Time           `json:"last_backup,omitzero"`  // when it began
@@ -81,9 +85,9 @@ func (a *API) askAll() overviewJSON {
 	asking.Go(func() { surveyed = a.deps.Survey(ctx) })
 	for i, m := range members {
 		asking.Go(func() {
-			sent := a.deps.Now()
+			sent := a.machineTime()
 			said := a.ask(ctx, m)
-			doc.Members[i] = memberReport{Member: described[i], report: said, ClockOffset: clockOffset(said.Clock, sent, a.deps.Now())}
+			doc.Members[i] = memberReport{Member: described[i], report: said, ClockOffset: clockOffset(said.Clock, sent, a.machineTime())}
 		})
 	}
 	asking.Wait()
@@ -93,7 +97,10 @@ func (a *API) askAll() overviewJSON {
 		found := surveyed.Members[m.ID]
 		doc.Members[i].Contents, doc.Members[i].RoundTrip = found.Contents, float64(found.RoundTrip.Microseconds())/1000
 	}
-	doc.Clock = a.deps.Now().UTC()
+	doc.Clock = a.machineTime().UTC()
+	if a.deps.Health.Verdict().Clock.Sickness == health.ClockContradicted {
+		doc.ClusterTime = a.deps.Now().UTC()
+	}
 	return doc
 }
 
@@ -150,7 +157,7 @@ func (a *API) askAsClient(ctx context.Context, m Member) (said report, answered 
 // report returns this node's report.
 func (a *API) report() report {
 	required, warning := a.deps.Credentials()
-	said := report{Ready: new(true), Degraded: a.deps.Cluster.Degraded(), Version: a.deps.Version, Access: "open", Warning: warning, Clock: a.deps.Now().UTC()}
+	said := report{Ready: new(true), Degraded: a.deps.Cluster.Degraded(), Version: a.deps.Version, Access: "open", Warning: warning, Clock: a.machineTime().UTC()}
 	said.Started, said.Vitals = a.deps.Vitals.Started(), a.deps.Vitals.Latest()
 	if required {
 		said.Access = "required"
@@ -158,6 +165,7 @@ func (a *API) report() report {
 	if err := a.deps.Cluster.Ready(); err != nil {
 		said.Ready, said.Reason = new(false), withoutNotReady(err.Error())
 	}
+	said.addVerdict(a.deps.Health.Verdict())
 	if a.deps.Cluster.Ring() != nil {
 		said.Transfers = new(a.transfersNow())
 		said.Lags = a.deps.Healing.RegionLags()

@@ -3,11 +3,13 @@ package admin
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/url"
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
+	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -20,8 +22,12 @@ type repairRequest struct {
 	Partition *int `json:"partition"` // null: all
 }
 
+// ErrNotPrimary is wrapped by the error of Healing.StartRepair for a partition of which the node is no primary.
+var ErrNotPrimary = errors.New("this node is no primary of it")
+
 type repairAnswer struct {
 	Refused string     `json:"refused,omitempty"`
+	Cause   string     `json:"cause,omitempty"`
 	Repair  repairJSON `json:"repair"`
 }
 
@@ -98,7 +104,7 @@ func (a *API) repairAt(ctx context.Context, q web.Query, request repairRequest) 
 		return answer, p
 	}
 	if answer.Refused != "" {
-		return answer, web.NewProblem(http.StatusConflict, "repair", answer.Refused)
+		return answer, web.NewProblem(http.StatusConflict, "repair", answer.Refused).Because(answer.Cause)
 	}
 	return answer, nil
 }
@@ -118,6 +124,9 @@ func (a *API) repairHere(request repairRequest) (answer repairAnswer) {
 	if request.Start {
 		if err := a.deps.Healing.StartRepair(request.Partition); err != nil {
 			answer.Refused = err.Error()
+			if errors.Is(err, ErrNotPrimary) {
+				answer.Cause = client.CauseNotPrimary
+			}
 		}
 	}
 	answer.Repair = a.repairNow()

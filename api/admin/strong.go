@@ -55,7 +55,7 @@ func fitsStrong(c buckets.Patch, now buckets.Properties) *web.Problem {
 	return nil
 }
 
-// checkUnused refuses to make a bucket strong unless every member answers that it never held a key of it.
+// checkUnused refuses to make a bucket strong unless every member answers that it never held a key of it, and can store the change.
 func (a *API) checkUnused(ctx context.Context, bucket string) *web.Problem {
 	held, heard := a.deps.Buckets.Held(ctx, nil)
 	if slices.Contains(held, bucket) {
@@ -70,6 +70,12 @@ func (a *API) checkUnused(ctx context.Context, bucket string) *web.Problem {
 	if len(silent) > 0 {
 		return web.NewProblem(http.StatusConflict, "membership", "every member must confirm that it has no key of the bucket; start or remove "+
 			strings.Join(a.namesOf(silent), ", ")+" first").About("consistency")
+	}
+	for _, id := range live.WaitedFor() { // the bucket would serve nothing until that member has stored the change
+		if !a.deps.Health.Stores(ctx, id) {
+			return web.NewProblem(http.StatusConflict, "membership", "every member must store that the bucket is strong; repair the disk of "+
+				a.namesOf([]ring.NodeID{id})[0]+", or remove that member, first").About("consistency")
+		}
 	}
 	return nil
 }

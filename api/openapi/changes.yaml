@@ -175,6 +175,7 @@ components:
         settled_epoch: *int64
         changing: {type: boolean}
         waiting_for: {type: array, items: {type: string}, description: 'What the change waits for, in words'}
+        waiting_for_members: {type: array, items: {type: string}, description: 'The members that its present step waits for'}
         partitions_to_fill: {type: integer, description: Partitions that this node gains}
         partitions_copied: {type: integer, description: Those that it has copied from one old owner}
         partitions_filled: {type: integer, description: Those that it has copied from all old owners}

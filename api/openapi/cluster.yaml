@@ -233,6 +233,7 @@ components:
         replication: {$ref: '#/components/schemas/Replication'}
         last_backup: {type: string, format: date-time, description: When the last complete backup began}
         clock: &time {type: string, format: date-time}
+        cluster_time: {type: string, format: date-time, description: The time that the node uses if its clock is contradicted}
     MemberReport:
       type: object
       required: [id, name, addresses, zone, weight, state, alive, partitions, epoch, ready]
@@ -240,7 +241,11 @@ components:
         <<: *memberProperties
         ready: {type: [boolean, 'null'], description: 'null: not known'}
         reason: {type: string, description: 'Why it is not ready, or why that is not known'}
-        degraded: {type: array, items: *text, description: What it refuses although it is ready}
+        degraded: {type: array, items: *text, description: What is amiss although it is ready}
+        sickness:
+          type: array
+          items: {type: string, examples: [disk_stalled, disk_failing, clock_contradicted, clock_disputed]}
+          description: What the member says of its own disk and clock
         version: *text
         access: {type: string, enum: [open, required]}
         warning: {type: string, description: 'It is open to all, and nobody chose that.'}
@@ -292,7 +297,7 @@ components:
       type: object
       required: [reason, nodes, partitions]
       properties:
-        reason: {type: string, examples: [silent, not_ready, disk_full, copying, filling, damaged, hints, uncompared, few_members]}
+        reason: {type: string, examples: [silent, not_ready, disk_stalled, disk_failing, disk_full, copying, filling, damaged, hints, uncompared, few_members]}
         nodes: {$ref: '#/components/schemas/Names', description: 'Members that are silent, or that report the reason'}
         partitions: *int
     History:
@@ -326,7 +331,7 @@ components:
       required: [time, kind, text, count]
       properties:
         time: *time
-        kind: {type: string, description: 'started, down, up, change, repair, hints, backup, warning or error. Later releases may add kinds'}
+        kind: {type: string, description: 'started, down, up, change, repair, hints, backup, recovered, warning or error. Later releases may add kinds'}
         member: {type: string, description: The name of the member that the event concerns}
         text: {type: string, description: A sentence for people}
         count: {type: integer, description: How often the event happened. The time is that of the last repetition}

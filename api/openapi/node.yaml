@@ -25,7 +25,7 @@ paths:
         - {name: verbose, in: query, description: 'If present, add a `warning:` line if the node is open to all.', schema: {type: boolean}}
       responses:
         '200':
-          description: The node is ready. A `degraded:` line names what it refuses nevertheless.
+          description: The node is ready. A `degraded:` line names what is amiss nevertheless.
           content: *ok
         '400': *error
         '503': *error

@@ -72,7 +72,7 @@ func adviceForProblem(p *client.Problem) string {
 	if p.Status == http.StatusBadRequest && strings.Contains(p.Detail, "HTTP request to an HTTPS server") {
 		return "use https:// in --url (DUNLIN_URL)"
 	}
-	if p.Status != http.StatusUnauthorized || !strings.Contains(p.Detail, "needs credentials") {
+	if p.Status != http.StatusUnauthorized || !hasCause(p, client.CauseNoCredentials) {
 		return ""
 	}
 	secret, err := machineSecret()

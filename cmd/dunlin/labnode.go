@@ -18,8 +18,10 @@ type labNodeCmd struct {
 // Run runs the node until a signal, or the end of stdin.
 func (c *labNodeCmd) Run(ctx context.Context, s *streams) error {
 	serve := serveCmd{Settings: c.Settings, StopWithStdin: true}
-	return serve.run(ctx, s, logger(c.Settings, s.err), func(ctx context.Context, cfg config.Config, log *slog.Logger) error {
-		deps, err := lab.NodeDeps(c.Lab, cfg.Gossip)
+	log, flush := nodeLogger(c.Settings, s.err)
+	defer flush()
+	return serve.run(ctx, s, log, func(ctx context.Context, cfg config.Config, log *slog.Logger) error {
+		deps, err := lab.NodeDeps(ctx, c.Lab, cfg.Gossip)
 		if err != nil {
 			return err
 		}

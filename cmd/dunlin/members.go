@@ -285,7 +285,9 @@ func awaitChange(ctx context.Context, s *streams, cluster *client.Client, epoch 
 			fmt.Fprintln(s.err, line)
 			last = line
 		}
-		if err := waiting.Change(ctx, cluster, t); err != nil {
+		if err := waiting.Change(ctx, cluster, t); errors.Is(err, stuck.ErrNoQuorum) {
+			return fmt.Errorf("the change to epoch %d has not finished: %w; compare dunlin status at several nodes", t.Epoch, err)
+		} else if err != nil {
 			return fmt.Errorf("the change to epoch %d has not finished: %w; it continues when the member is back, or after dunlin remove; see dunlin status --watch", t.Epoch, err)
 		}
 		select {

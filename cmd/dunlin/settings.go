@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/logqueue"
 )
 
 // stopAfterStdin bounds a stop that the end of stdin began.
@@ -38,7 +39,8 @@ on the first machine, and the same with --name n2 and n3 on the others. SIGTERM 
 func (c *serveCmd) Run(ctx context.Context, s *streams) error {
 	// A node outlives the terminal that it was started in, and the reader of its log.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
-	log := logger(c.Settings, s.err)
+	log, flush := nodeLogger(c.Settings, s.err)
+	defer flush()
 	err := c.lines.locate(c.run(ctx, s, log, runNode))
 	if err != nil && c.Settings.LogFormat == "json" { // a line like the others, for programs that read the log
 		log.Error("the node exits because of an error; mend the cause in err, and start it again", "node", c.Settings.Name, "err", err)
@@ -85,6 +87,18 @@ func stopWithStdin(in io.Reader, cancel context.CancelFunc) {
 	time.Sleep(stopAfterStdin)
 	os.Exit(1)
 }
+
+// nodeLogger returns a logger that never holds the node up. flush gives the last lines some time to be written.
+func nodeLogger(cfg config.Config, w io.Writer) (log *slog.Logger, flush func()) {
+	queue := logqueue.New(w, func(lines int) {
+		log.Warn("the log was stalled, so lines are missing; check the disk or the program that takes the log", "node", cfg.Name, "lines", lines)
+	})
+	log = logger(cfg, queue)
+	return log, func() { queue.Flush(logFlushLimit) }
+}
+
+// logFlushLimit is how long a node that ends waits for a stalled log.
+const logFlushLimit = 5 * time.Second
 
 func logger(cfg config.Config, w io.Writer) *slog.Logger {
 	opt := &slog.HandlerOptions{Level: cfg.LogLevel}

@@ -12,15 +12,17 @@ import (
 
 // causeTexts describe why partitions are under-replicated. The names of the nodes follow.
 var causeTexts = map[string]string{
-	"silent":      "no answer from",
-	"not_ready":   "no service on",
-	"disk_full":   "a full disk on",
-	"copying":     "more copies are being made",
-	"filling":     "being filled on",
-	"damaged":     "damage on",
-	"hints":       "hints wait on",
-	"uncompared":  "not yet compared by",
-	"few_members": "fewer members than N",
+	"silent":       "no answer from",
+	"not_ready":    "no service on",
+	"disk_stalled": "a stalled disk on",
+	"disk_failing": "a failing disk on",
+	"disk_full":    "a full disk on",
+	"copying":      "more copies are being made",
+	"filling":      "being filled on",
+	"damaged":      "damage on",
+	"hints":        "hints wait on",
+	"uncompared":   "not yet compared by",
+	"few_members":  "fewer members than N",
 }
 
 // replication is the line that says whether all data is on all its replicas.

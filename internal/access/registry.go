@@ -51,6 +51,7 @@ type Deps struct {
 	Secrets []string
 	Log     *slog.Logger     // nil: slog.Default
 	Now     func() time.Time // nil: time.Now
+	Machine func() time.Time // the machine's clock, if Now may be a corrected one; nil: Now
 }
 
 // Registry holds the users. Safe for concurrent use.
@@ -74,6 +75,9 @@ func New(d Deps) (*Registry, error) {
 	}
 	if d.Now == nil {
 		d.Now = time.Now
+	}
+	if d.Machine == nil {
+		d.Machine = d.Now
 	}
 	r := &Registry{deps: d}
 	for _, secret := range d.Secrets {
@@ -111,7 +115,8 @@ func (r *Registry) index(users map[string]record) {
 // no lock.
 func (r *Registry) Identify(credential string) (Caller, error) {
 	if signed, operator := strings.CutPrefix(credential, operatorPrefix); operator {
-		if err := checkOperator(r.keys, signed, r.deps.Now()); err != nil {
+		// A command on this machine signs with the machine's clock, also if that clock is wrong.
+		if err := checkOperator(r.keys, signed, r.deps.Now()); err != nil && checkOperator(r.keys, signed, r.deps.Machine()) != nil {
 			return Caller{}, err
 		}
 		return Caller{Operator: true}, nil

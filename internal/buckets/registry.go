@@ -40,6 +40,8 @@ type Deps struct {
 	// Followed is told Properties.Changes of all buckets that have it: before New returns, and before any change is shown or confirmed.
 	// Nil: nobody wants to know.
 	Followed func(map[string]time.Duration)
+	// Sick reports whether a member's disk cannot store a change. Such a member is sent the change, and counts as down. Nil: none is.
+	Sick func(ring.NodeID) bool
 }
 
 // Feature is a property, or a value of one, that older programs cannot read.
@@ -52,6 +54,8 @@ const (
 	Feeds    Feature = "changes"
 	Regions  Feature = "regions" // the values local and each of r and w
 )
+
+func (d Deps) sick(member ring.NodeID) bool { return d.Sick != nil && d.Sick(member) }
 
 func (d Deps) lacking(f Feature) []ring.NodeID {
 	if d.Lacking == nil {
@@ -232,17 +236,18 @@ func (g *Registry) Set(ctx context.Context, bucket string, patch Patch) (missing
 		g.confirmed.confirm(made)
 	case g.confirmed.has(made):
 		live := g.deps.Alive()
-		missing = slices.DeleteFunc(missing, func(id ring.NodeID) bool { return !slices.Contains(live, id) })
+		missing = slices.DeleteFunc(missing, func(id ring.NodeID) bool { return !slices.Contains(live, id) || g.deps.sick(id) })
 	}
 	return missing, err
 }
 
-// SetLive is Set, but it never counts the members that are down as missing.
+// SetLive is Set, but it never counts the members that are down, or whose disks are sick, as missing.
 func (g *Registry) SetLive(ctx context.Context, bucket string, patch Patch) (missing []ring.NodeID, err error) {
 	if err := g.Check(bucket, patch); err != nil {
 		return nil, err
 	}
-	return g.ChangeLive(ctx, bucket, g.patching(bucket, patch))
+	missing, err = g.ChangeLive(ctx, bucket, g.patching(bucket, patch))
+	return slices.DeleteFunc(missing, g.deps.sick), err
 }
 
 // patching returns the function that makes a bucket's next record.

@@ -139,6 +139,8 @@ type Progress struct {
 	Settled uint64
 	// Waiting says in words what each step waits for: empty when nothing is under way.
 	Waiting []string
+	// Awaited are the members that the present step waits for.
+	Awaited []ring.NodeID
 }
 
 // Progress returns how far the present change has come. Without one, Live has one epoch.
@@ -164,6 +166,7 @@ func (c *Cluster) Progress() Progress {
 	} {
 		if behind := s.Behind(step.of); len(behind) > 0 {
 			p.Waiting = append(p.Waiting, fmt.Sprintf("%s: %s", step.what, strings.Join(c.names(behind), ", ")))
+			p.Awaited = behind
 			break
 		}
 	}

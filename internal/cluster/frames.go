@@ -24,6 +24,9 @@ const maxFound = 100
 // tellAgain is after how long a peer is told the same frame again: a process that went back with its virtual machine takes it for told.
 const tellAgain = 10 * time.Second
 
+// framesWarnEvery is the least time between two warnings about a disk that refuses the peers' frames.
+const framesWarnEvery = time.Minute
+
 // Journal is what this node's store says of its journal.
 type Journal struct {
 	Found  uint64        // the last frame that was there when the store was opened
@@ -171,7 +174,14 @@ func (c *Cluster) serveFrame(_ context.Context, from ring.NodeID, body []byte) (
 }
 
 func (c *Cluster) saveFrames(urgent bool) {
-	if err := c.accepted.saveFrames(urgent); err != nil {
+	err := c.accepted.saveFrames(urgent)
+	c.mu.Lock()
+	news := err != nil && time.Since(c.framesWarned) >= framesWarnEvery
+	if news {
+		c.framesWarned = time.Now()
+	}
+	c.mu.Unlock()
+	if news {
 		c.log.Warn("cannot store how far the peers' journals are, so an older directory copy of a peer may go undetected; check the disk",
 			"op", "save", "err", err)
 	}

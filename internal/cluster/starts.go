@@ -19,7 +19,10 @@ const framesDelay = 2 * time.Second
 type startTable struct {
 	state State
 
-	mu            sync.Mutex             // held over writes to state
+	// saving is held over writes to state, and is taken before mu. mu is not, so a stalled disk holds up only a peer's new start.
+	saving sync.Mutex
+
+	mu            sync.Mutex
 	seen          map[ring.NodeID]uint64 // replaced, never changed
 	frames        map[ring.NodeID]uint64
 	framesChanged bool
@@ -57,33 +60,49 @@ func (t *startTable) latest() map[ring.NodeID]uint64 {
 // accept compares a peer's hello with the table, and stores its start if that is new. The error for an older copy wraps
 // ErrRolledBack.
 func (t *startTable) accept(id ring.NodeID, h *hello) error {
+	if held, known := t.latest()[id]; known && held == h.Starts[len(h.Starts)-1] {
+		return nil
+	}
+	t.saving.Lock()
+	defer t.saving.Unlock()
+	next, err := t.with(id, h)
+	if err != nil || next == nil {
+		return err
+	}
+	if err := t.state.Save(keySeen, encodeSeen(next)); err != nil {
+		return fmt.Errorf("storing the start id of node %s: %w", id, err)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.seen = next
+	return nil
+}
+
+// with returns the accepted starts with that of a peer's hello, or nil if they have that start already.
+func (t *startTable) with(id ring.NodeID, h *hello) (map[ring.NodeID]uint64, error) {
 	latest := h.Starts[len(h.Starts)-1]
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	held, known := t.seen[id]
 	forgotten := len(h.Starts) == maxStarts && h.Journal // the list has overflowed, so only the frames decide
 	if known && !forgotten && !slices.Contains(h.Starts, held) {
-		return fmt.Errorf("%w: node %s has started later than this directory knows; %s", ErrRolledBack, id, copyAdvice)
+		return nil, fmt.Errorf("%w: node %s has started later than this directory knows; %s", ErrRolledBack, id, copyAdvice)
 	}
 	if known && held == latest {
-		return nil
+		return nil, nil
 	}
 	if !known { // a frame means nothing without the start that reported it
 		delete(t.frames, id)
 	}
 	if err := t.compareFrames(id, h); err != nil {
-		return err
+		return nil, err
 	}
 	if !known && len(t.seen) >= maxPeers {
-		return fmt.Errorf("start ids of %d nodes are held already; a new one is not accepted", len(t.seen))
+		return nil, fmt.Errorf("start ids of %d nodes are held already; a new one is not accepted", len(t.seen))
 	}
 	next := maps.Clone(t.seen)
 	next[id] = latest
-	if err := t.state.Save(keySeen, encodeSeen(next)); err != nil {
-		return fmt.Errorf("storing the start id of node %s: %w", id, err)
-	}
-	t.seen = next
-	return nil
+	return next, nil
 }
 
 // knowsMore reports whether the table has a start or a frame of a peer that the peer's hello lacks.
@@ -127,15 +146,21 @@ func (t *startTable) noteFrame(id ring.NodeID, m frameMessage) (last uint64, err
 // saveFrames stores the frames, at most every framesDelay unless urgent is set. If a crash loses some, the peers that still
 // run report them again.
 func (t *startTable) saveFrames(urgent bool) error {
+	t.saving.Lock()
+	defer t.saving.Unlock()
 	t.mu.Lock()
-	defer t.mu.Unlock()
 	if !t.framesChanged || !urgent && time.Since(t.framesSaved) < framesDelay {
+		t.mu.Unlock()
 		return nil
 	}
-	t.framesSaved = time.Now()
-	if err := t.state.Save(keyFrames, encodeSeen(t.frames)); err != nil {
-		return err
+	frames := encodeSeen(t.frames)
+	t.framesSaved, t.framesChanged = time.Now(), false
+	t.mu.Unlock()
+	err := t.state.Save(keyFrames, frames)
+	if err != nil {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.framesChanged = true
 	}
-	t.framesChanged = false
-	return nil
+	return err
 }

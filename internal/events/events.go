@@ -22,15 +22,16 @@ type Kind string
 
 // The kinds of events.
 const (
-	Started Kind = "started" // this node started
-	Down    Kind = "down"    // a member stopped answering
-	Up      Kind = "up"      // a member answers again
-	Change  Kind = "change"  // a change of the layout began or ended
-	Repair  Kind = "repair"  // a repair began or ended
-	Hints   Kind = "hints"   // this node delivered hints
-	Backup  Kind = "backup"  // a client reported a complete backup
-	Warning Kind = "warning" // this node logged a warning
-	Error   Kind = "error"   // this node logged an error
+	Started   Kind = "started"   // this node started
+	Down      Kind = "down"      // a member stopped answering
+	Up        Kind = "up"        // a member answers again
+	Change    Kind = "change"    // a change of the layout began or ended
+	Repair    Kind = "repair"    // a repair began or ended
+	Hints     Kind = "hints"     // this node delivered hints
+	Backup    Kind = "backup"    // a client reported a complete backup
+	Recovered Kind = "recovered" // a sickness of this node ended
+	Warning   Kind = "warning"   // this node logged a warning
+	Error     Kind = "error"     // this node logged an error
 )
 
 // Event is one thing that happened.

@@ -44,6 +44,8 @@ type Keys interface {
 
 // Peers calls other nodes; *peer.Client satisfies it.
 type Peers interface {
+	// Trusted reports whether a member has neither failed lately nor a sick disk.
+	Trusted(ring.NodeID) bool
 	Alive(ring.NodeID) bool
 	CallWhileAlive(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error)
 }

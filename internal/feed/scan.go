@@ -18,6 +18,8 @@ import (
 const (
 	// patience is how long a page waits for members that it can do without.
 	patience = time.Second
+	// shakyPatience is the same for members that have failed lately. It lets one that is well again answer with the others.
+	shakyPatience = 20 * time.Millisecond
 	// clockSlack is how far before a cursor's birth a member without a position is read (rule 6).
 	clockSlack = time.Hour
 )
@@ -99,6 +101,12 @@ func (r *pager) scanAll(ctx context.Context, end bool) ([]scan, error) {
 	}
 	timer, late := time.NewTimer(min(patience, r.Timeout/2)), false
 	defer timer.Stop()
+	trusted, trustedOpen := make([]bool, len(scans)), 0
+	for i, m := range r.members {
+		if trusted[i] = r.deps.Peers.Trusted(m.ID); trusted[i] {
+			trustedOpen++
+		}
+	}
 	for open := len(scans); open > 0 && (!late || !r.covered(scans)); {
 		select {
 		case a := <-answers:
@@ -107,6 +115,11 @@ func (r *pager) scanAll(ctx context.Context, end bool) ([]scan, error) {
 			}
 			scans[a.index] = a.scan
 			open--
+			if trusted[a.index] {
+				if trustedOpen--; trustedOpen == 0 && !late {
+					timer.Reset(shakyPatience)
+				}
+			}
 		case <-timer.C:
 			late = true
 		}

@@ -143,6 +143,8 @@ type peers struct {
 
 func (p peers) Alive(id ring.NodeID) bool { return !p.w.members[id[0]-1].down }
 
+func (p peers) Trusted(ring.NodeID) bool { return true }
+
 func (p peers) CallWhileAlive(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error) {
 	return p.Call(ctx, to, endpoint, body)
 }

@@ -1,8 +1,11 @@
 package kv
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"strconv"
+	"time"
 
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/crdt"
@@ -28,12 +31,42 @@ type StrongOptions struct {
 type linearizable struct {
 	registers   Registers
 	coordinator Coordinator
+	skew        func() time.Duration // see Options; may be nil
 }
 
-// keys lists by a majority, so it shows every acknowledged write.
+// keys lists by a majority, so it shows every acknowledged write. A value expires by the clocks of a majority, so keys reads those
+// that this node's clock alone might misjudge.
 func (l *linearizable) keys(ctx context.Context, req coordinator.ListRequest) (coordinator.ListPage, error) {
 	req.R, req.AtLeast = quorum.Majority, 0
-	return l.coordinator.List(ctx, req)
+	if l.skew != nil {
+		req.Doubt = l.skew()
+	}
+	page, err := l.coordinator.List(ctx, req)
+	expired := make(map[string]bool, len(page.Doubtful))
+	for keys := range slices.Chunk(page.Doubtful, listWorkers) {
+		results, errs := make([]strong.Result, len(keys)), make([]error, len(keys))
+		ForEachKey(keys, func(i int, key string) {
+			results[i], errs[i] = l.registers.Do(ctx, strong.Request{Bucket: req.Bucket, Key: key})
+		})
+		if failed := cmp.Or(errs...); failed != nil {
+			return pageBefore(page, keys[0], expired, failed)
+		}
+		for i, key := range keys {
+			expired[key] = !results[i].Found
+		}
+	}
+	page.Keys = slices.DeleteFunc(page.Keys, func(key string) bool { return expired[key] })
+	return page, err
+}
+
+// pageBefore ends a page before a key that could not be read. It returns the read's error if no key precedes that one.
+func pageBefore(page coordinator.ListPage, key string, expired map[string]bool, failed error) (coordinator.ListPage, error) {
+	judged := page.Keys[:slices.Index(page.Keys, key)]
+	if len(judged) == 0 {
+		return coordinator.ListPage{}, failed
+	}
+	next := judged[len(judged)-1]
+	return coordinator.ListPage{Keys: slices.DeleteFunc(judged, func(key string) bool { return expired[key] }), Next: next}, nil
 }
 
 func (l *linearizable) read(ctx context.Context, r Read) (Result, error) {

@@ -12,5 +12,13 @@ const setLogsWithin = 3 * time.Second
 func (n *Node) setLogs(keep map[string]time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), setLogsWithin)
 	defer cancel()
-	_ = n.store.SetLogs(ctx, keep) // after an error, the store logs the cause and tries again
+	store, done := n.store, make(chan error, 1)
+	set := func() { done <- store.SetLogs(ctx, keep) } // after an error, the store logs the cause and tries again
+	if n.stalled() {
+		cancel() // the store only records what is wanted
+		set()
+		return
+	}
+	go set()
+	_, _ = await(done, n.stalled)
 }

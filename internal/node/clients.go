@@ -77,7 +77,7 @@ func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), n.gat
 
 func (n *Node) newKV() *kv.Service {
 	return kv.New(n.coordinator, kv.Options{
-		Registers: n.strong, Groups: n.coordinator, Now: n.deps.Now,
+		Registers: n.strong, Groups: n.coordinator, Now: n.now, Skew: n.skew,
 		MayGroup:       func() bool { return n.cluster.Able(cluster.CapGroups) },
 		OlderNodes:     func() bool { return !n.cluster.Able(cluster.CapPackedContexts) },
 		WithoutKeepTTL: func() []string { return n.outdated(cluster.CapKeepTTL) },
@@ -95,10 +95,10 @@ func (n *Node) outdated(want cluster.Capabilities) (names []string) {
 
 func (n *Node) newHandler() (*api.Handler, error) {
 	return api.New(api.Deps{
-		KV: n.newKV(), Drops: n.drops,
+		KV: n.newKV(), Drops: n.drops, Health: n.health,
 		Buckets: n.buckets, Access: n.access, Cluster: n.view(), Watch: n.watch.Load(), Explain: n.coordinator, Healing: healing{n}, Membership: membership{n},
 		Measured: n.coordinator.Measured, Vitals: n.vitals, Survey: n.surveyor.Take, Backups: n.backups, Feed: n.feed, Events: n.events,
-		Peers: n.transport, Self: n.self(), Name: n.cfg.Name, Build: version.Get(), Registry: n.registry, Log: n.log, Now: n.deps.Now,
+		Peers: n.transport, Self: n.self(), Name: n.cfg.Name, Build: version.Get(), Registry: n.registry, Log: n.log, Now: n.now,
 	}, n.clientOptions())
 }
 

@@ -26,7 +26,7 @@ func (c *skewed) about() (s time.Duration) { return time.Duration(c.by.Load()) }
 
 func startAt(t *testing.T, c config.Config, clock *skewed) *Node {
 	t.Helper()
-	n, err := Start(t.Context(), c, slog.New(slog.DiscardHandler), Deps{Now: clock.now, ReapAfter: time.Second})
+	n, err := Start(t.Context(), c, slog.New(slog.DiscardHandler), Deps{Now: clock.now, Uncorrected: true, ReapAfter: time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/dunlindb/dunlin/antientropy"
 	"github.com/dunlindb/dunlin/api/admin"
@@ -107,6 +109,13 @@ func (h healing) Digests() (map[int][16]byte, bool) {
 func (h healing) Repair() admin.Repair {
 	s := h.n.syncer.Status()
 	p := s.Repair
+	if p.State == antientropy.RepairRunning { // a sick member answers, so the repair itself does not list it
+		for _, id := range append(h.n.livePeers(), h.n.self()) {
+			if h.n.peers.Sick(id) && !slices.Contains(p.Waiting, id) {
+				p.Waiting = append(p.Waiting, id)
+			}
+		}
+	}
 	return admin.Repair{
 		State: string(p.State), Started: p.Started, Finished: p.Finished, Done: p.Done, Total: p.Total,
 		Compared: p.Moved.Compared, Sent: p.Moved.Sent, Received: p.Moved.Received, Bytes: p.Moved.BytesIn + p.Moved.BytesOut,
@@ -122,5 +131,8 @@ func (h healing) StartRepair(partition *int) error {
 		f.Partitions = []int{*partition}
 	}
 	_, err := h.n.syncer.Repair(f)
+	if errors.Is(err, antientropy.ErrNotPrimary) {
+		return fmt.Errorf("partition %d: %w", *partition, admin.ErrNotPrimary)
+	}
 	return err
 }

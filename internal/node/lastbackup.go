@@ -13,7 +13,7 @@ import (
 // joinLastBackup loads the time of the last backup, and publishes it as a metric.
 func (n *Node) joinLastBackup(now func() time.Time) (err error) {
 	n.backups, err = lastbackup.New(spread.Deps{
-		Self: n.self(), Store: meta{n.store}, Peers: n.toAllMembers(), Alive: n.livePeers, Older: peer.Older, Log: n.log,
+		Self: n.self(), Store: n.meta(), Peers: n.toAllMembers(), Alive: n.livePeers, Older: peer.Older, Log: n.log,
 	}, now)
 	if err != nil {
 		return err

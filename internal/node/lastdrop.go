@@ -11,7 +11,7 @@ import (
 // joinLastDrop loads the times at which buckets were dropped.
 func (n *Node) joinLastDrop(now func() time.Time) (err error) {
 	n.drops, err = lastdrop.New(spread.Deps{
-		Self: n.self(), Store: meta{n.store}, Peers: n.toAllMembers(), Alive: n.livePeers, Older: peer.Older, Log: n.log,
+		Self: n.self(), Store: n.meta(), Peers: n.toAllMembers(), Alive: n.livePeers, Older: peer.Older, Log: n.log,
 	}, now)
 	if err != nil {
 		return err

@@ -66,7 +66,7 @@ func registerLinks(r *prometheus.Registry, t *transport.Transport) {
 	}, func() float64 { return float64(t.WeakLinks()) }))
 }
 
-// registerClock publishes the node's wall clock. Prometheus can compare it with the time of the scrape.
+// registerClock publishes the machine's wall clock. Prometheus can compare it with the time of the scrape.
 func registerClock(r *prometheus.Registry, now func() time.Time) {
 	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "dunlin_clock_seconds", Help: "This node's wall clock, in seconds since 1970."},
 		func() float64 { return float64(now().UnixMilli()) / 1000 }))

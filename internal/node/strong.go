@@ -21,7 +21,7 @@ func (n *Node) joinStrong(now func() time.Time) {
 	})
 	n.onStop(n.strong.Close)
 	for endpoint, h := range n.strong.Handlers() {
-		n.transport.Handle(endpoint, h)
+		n.transport.Handle(endpoint, n.withSettledClock(endpoint, h))
 	}
 	for endpoint, h := range n.strong.FastHandlers() {
 		n.transport.HandleFast(endpoint, h)

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/health"
 	"github.com/dunlindb/dunlin/internal/survey"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -45,6 +46,12 @@ func (n *Node) ownReport(v view) (r survey.Report) {
 	r.Doubts = map[survey.Reason][]int{survey.Filling: gaps.Filling, survey.Damaged: gaps.Damaged, survey.Uncompared: gaps.Uncompared}
 	if v.Ready() != nil {
 		r.Doubts[survey.NotReady] = reading.Owned(n.surveyor.Self)
+	}
+	switch n.health.Verdict().Disk.Sickness {
+	case health.DiskStalled:
+		r.Doubts[survey.DiskStalled] = reading.Owned(n.surveyor.Self)
+	case health.DiskFailing:
+		r.Doubts[survey.DiskFailing] = reading.Owned(n.surveyor.Self)
 	}
 	if v.store.Status().FullReplica {
 		r.Doubts[survey.DiskFull] = reading.Owned(n.surveyor.Self)

@@ -8,7 +8,7 @@ import (
 // joinWatch builds the service for requests that wait for a change, and registers its endpoints.
 func (n *Node) joinWatch() error {
 	s, err := watch.New(watch.Deps{
-		Self: n.self(), Peers: n.peers.NewClient(nil), Epochs: n.cluster.Epochs, Alive: n.peers.Alive, Registry: n.registry, Now: n.deps.Now,
+		Self: n.self(), Peers: n.peers.NewClient(nil), Epochs: n.cluster.Epochs, Alive: n.peers.Alive, Registry: n.registry, Now: n.now,
 		MaxWaiters: server.MaxConns() / 2, // the other connections stay free for other requests
 	})
 	if err != nil {

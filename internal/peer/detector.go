@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -24,6 +25,7 @@ type Options struct {
 type Detector struct {
 	opt       Options
 	suspicion *suspicion
+	standings atomic.Pointer[standings]
 
 	life context.Context
 	stop context.CancelFunc
@@ -36,6 +38,7 @@ func NewDetector(o Options) *Detector {
 	d := &Detector{opt: o}
 	d.life, d.stop = context.WithCancel(context.Background())
 	d.suspicion = newSuspicion(d.ping, d.run)
+	d.standings.Store(&standings{})
 	return d
 }
 
@@ -74,7 +77,7 @@ func (d *Detector) Up(e *ring.Epochs, id ring.NodeID) bool { return d.Alive(id) 
 // Suspected reports whether this node has found a peer silent, whatever gossip says.
 func (d *Detector) Suspected(id ring.NodeID) bool { return d.suspicion.suspected(id) }
 
-// NextSuspicion returns a channel that is closed when the next peer becomes suspected.
+// NextSuspicion returns a channel that is closed when the next peer becomes suspected, or the standings change.
 func (d *Detector) NextSuspicion() <-chan struct{} { return d.suspicion.next() }
 
 func (d *Detector) recordOutcome(to ring.NodeID, err error) {

@@ -1,7 +1,7 @@
 // Package peer holds what any protocol needs to call other nodes, and to answer them:
 //
 //   - Handler and Error, the two ends of an endpoint, and the functions that classify the error of a call.
-//   - Detector, one for a node, which knows the peers that do not answer.
+//   - Detector, one for a node, which knows the peers that do not answer, those that failed lately, and those with sick disks.
 //   - Client, one for a protocol, which calls other nodes and learns from the outcomes which ones are down, slow or full.
 //   - Fence, which checks the epoch of a request against the epochs of this node.
 //   - QuorumError, the failure of a client's request, with its cause and each replica's outcome.

@@ -96,6 +96,7 @@ const (
 	WordTimeout    = "timeout"
 	WordOverloaded = "overloaded"
 	WordFull       = "full"
+	WordSick       = "sick"
 	WordCorrupt    = "corrupt"
 	WordEpoch      = "other epoch"
 	WordStale      = "stale round"

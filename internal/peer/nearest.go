@@ -15,6 +15,13 @@ const zoneEdge = 10 * time.Millisecond
 // regionEdge puts live nodes of other regions behind all live nodes of this one.
 const regionEdge = time.Hour
 
+const (
+	// shakyEdge puts a peer that failed lately behind the other nodes of its region.
+	shakyEdge = time.Minute
+	// sickEdge puts a node with a sick disk behind the nodes of all regions.
+	sickEdge = 2 * regionEdge
+)
+
 // Locality says where a node is, seen from this one.
 type Locality string
 
@@ -28,7 +35,7 @@ const (
 
 // Nearest returns the primaries in the order in which to ask them. This node comes first. The live nodes follow by their
 // recent latency, with a handicap for other zones, and those of other regions after all others.
-// Nodes that are down come last.
+// Shaky peers follow the other nodes of their region. Sick nodes come later still, even this one, and nodes that are down come last.
 func (c *Client) Nearest(e *ring.Epochs, primaries []ring.NodeID) []ring.NodeID {
 	out := slices.Clone(primaries)
 	rank := make([]time.Duration, 0, ring.MaxN) // stays on the stack, unless the primaries of several epochs are more
@@ -37,11 +44,13 @@ func (c *Client) Nearest(e *ring.Epochs, primaries []ring.NodeID) []ring.NodeID 
 	for i, id := range out {
 		switch {
 		case id == c.opt.Self:
-			rank[i] = -1
+			if rank[i] = -1; c.Sick(id) {
+				rank[i] = sickEdge
+			}
 		case !c.Up(e, id):
 			rank[i] = math.MaxInt64
 		default:
-			rank[i] = c.Latency.Of(id)
+			rank[i] = c.Latency.Of(id) + c.handicap(id)
 			if LocalityOf(e, own, id) == AtOther {
 				rank[i] += zoneEdge
 			}

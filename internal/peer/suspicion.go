@@ -24,13 +24,14 @@ type suspicion struct {
 	mu       sync.Mutex
 	suspects map[ring.NodeID]bool
 	watched  map[ring.NodeID]bool
-	changed  chan struct{} // closed when a peer becomes suspected
+	failed   map[ring.NodeID]time.Time // when a peer last gave a reason for suspicion
+	changed  chan struct{}             // closed when a peer becomes suspected
 }
 
 func newSuspicion(ping func(context.Context, ring.NodeID) error, run func(func(context.Context))) *suspicion {
 	return &suspicion{
 		ping: ping, run: run, suspects: make(map[ring.NodeID]bool), watched: make(map[ring.NodeID]bool),
-		changed: make(chan struct{}),
+		failed: make(map[ring.NodeID]time.Time), changed: make(chan struct{}),
 	}
 }
 
@@ -62,11 +63,41 @@ func (s *suspicion) suspect(id ring.NodeID) {
 func (s *suspicion) mark(id ring.NodeID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.failed[id] = time.Now()
 	if !s.suspects[id] {
 		s.suspects[id] = true
-		close(s.changed)
-		s.changed = make(chan struct{})
+		s.announceLocked()
 	}
+}
+
+// announce wakes those that wait for the next suspicion.
+func (s *suspicion) announce() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.announceLocked()
+}
+
+func (s *suspicion) announceLocked() {
+	close(s.changed)
+	s.changed = make(chan struct{})
+}
+
+// failedAgain records one more missed ping of a peer that was suspected.
+func (s *suspicion) failedAgain(id ring.NodeID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failed[id] = time.Now()
+}
+
+func (s *suspicion) failedWithin(id ring.NodeID, d time.Duration) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	at, failed := s.failed[id]
+	if failed && time.Since(at) >= d {
+		delete(s.failed, id)
+		return false
+	}
+	return failed
 }
 
 // doubt pings a peer until it answers, unless a goroutine does so already.
@@ -88,6 +119,8 @@ func (s *suspicion) watch(ctx context.Context, id ring.NodeID) {
 		}
 		if failures == 1 {
 			s.mark(id)
+		} else if failures > 1 {
+			s.failedAgain(id)
 		}
 		select {
 		case <-time.After(pause):

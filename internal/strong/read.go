@@ -7,14 +7,14 @@ import (
 	"github.com/dunlindb/dunlin/internal/register"
 )
 
-// ownCopy is this node's copy of a key, and when it was read. It is zero if the node holds none that it can read.
+// ownCopy is this node's copy of a key, and when it was read. It is zero if the node holds none that it can read, or if its disk is sick.
 type ownCopy struct {
 	Copy
 	at time.Time
 }
 
 func (s *Service) own(at *place) ownCopy {
-	if !at.epochs.Holds(at.key.Partition, s.deps.Self) {
+	if !at.epochs.Holds(at.key.Partition, s.deps.Self) || s.peers.Sick(s.deps.Self) {
 		return ownCopy{}
 	}
 	began := time.Now()
@@ -29,7 +29,7 @@ func (s *Service) own(at *place) ownCopy {
 // was read for this request, and is the first vote.
 func (s *Service) peek(ctx context.Context, at *place, req *Request, own ownCopy) (Result, bool) {
 	p := s.newPhase(at, req, call{phase: register.Reading, known: own.Digest}, s.peers.Nearest(at.epochs, at.holders()))
-	if p.known = own.Object; !own.at.IsZero() && p.seats[0].word == wordNotAsked {
+	if p.known = own.Object; !own.at.IsZero() && p.seats[0].node == s.deps.Self && p.seats[0].word == wordNotAsked {
 		p.began = own.at
 		p.traceSent(s.deps.Self)
 		r, err := s.report(&p.call, at.key, own.Copy)

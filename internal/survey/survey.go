@@ -25,18 +25,20 @@ type Reason string
 
 // The reasons. A partition with several is counted for the first.
 const (
-	Silent     Reason = "silent"      // a primary gives no report
-	NotReady   Reason = "not_ready"   // a primary serves no requests
-	DiskFull   Reason = "disk_full"   // a primary refuses other nodes' writes
-	Copying    Reason = "copying"     // a change gives the partition more replicas, and has not filled them yet
-	Filling    Reason = "filling"     // a primary is being filled
-	Damaged    Reason = "damaged"     // a primary has lost writes, and is not healed yet
-	Hints      Reason = "hints"       // a node holds, or has dropped, writes for a primary
-	Uncompared Reason = "uncompared"  // a primary may have missed writes, and has not been compared yet
-	FewMembers Reason = "few_members" // the cluster, or a region, has fewer members than N
+	Silent      Reason = "silent"       // a primary gives no report
+	NotReady    Reason = "not_ready"    // a primary serves no requests
+	DiskStalled Reason = "disk_stalled" // a primary's writes hang
+	DiskFailing Reason = "disk_failing" // a primary's writes fail
+	DiskFull    Reason = "disk_full"    // a primary refuses other nodes' writes
+	Copying     Reason = "copying"      // a change gives the partition more replicas, and has not filled them yet
+	Filling     Reason = "filling"      // a primary is being filled
+	Damaged     Reason = "damaged"      // a primary has lost writes, and is not healed yet
+	Hints       Reason = "hints"        // a node holds, or has dropped, writes for a primary
+	Uncompared  Reason = "uncompared"   // a primary may have missed writes, and has not been compared yet
+	FewMembers  Reason = "few_members"  // the cluster, or a region, has fewer members than N
 )
 
-var reasons = []Reason{Silent, NotReady, DiskFull, Copying, Filling, Damaged, Hints, Uncompared, FewMembers}
+var reasons = []Reason{Silent, NotReady, DiskStalled, DiskFailing, DiskFull, Copying, Filling, Damaged, Hints, Uncompared, FewMembers}
 
 // Contents says how much a node holds.
 type Contents struct {

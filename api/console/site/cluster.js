@@ -31,6 +31,7 @@ import { reason, request } from './api.js';
  * @property {boolean | null} [ready]
  * @property {string} [reason]
  * @property {string[]} [degraded]
+ * @property {string[]} [sickness]
  * @property {string} [version]
  * @property {string} [access]
  * @property {number} [clock_offset_seconds]

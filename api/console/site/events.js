@@ -16,7 +16,7 @@ const SAME_WITHIN = 30 * 1000; // nodes notice one event at different times, and
 const SHARED = ['down', 'up', 'change'];
 
 /** @type {Record<string, import('./dom.js').Tone>} The other kinds are plain. */
-const TONES = { down: 'bad', error: 'bad', warning: 'warn', up: 'good', backup: 'good' };
+const TONES = { down: 'bad', error: 'bad', warning: 'warn', up: 'good', recovered: 'good', backup: 'good' };
 
 /** @type {Map<string, NodeEvent[]>} The events of a node stay while the node is silent. */
 const known = new Map();

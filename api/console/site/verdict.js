@@ -104,6 +104,27 @@ function outage(down, unready) {
 /** @param {Member} m */
 export const isFull = (m) => m.degraded?.some((line) => line.startsWith('disk full')) ?? false;
 
+/** @type {Record<string, string>} The sicknesses that a member reports, in a few words. */
+export const SICKNESSES = {
+  disk_stalled: 'disk stalled', disk_failing: 'disk failing', clock_contradicted: 'wrong clock', clock_disputed: 'clock disputed',
+};
+
+/** @param {Member} m */
+export const hasSickDisk = (m) => m.sickness?.some((s) => s.startsWith('disk_')) ?? false;
+
+/**
+ * @param {Member[]} sick
+ * @returns {Verdict}
+ */
+function sickDisks(sick) {
+  const how = sick.some((m) => m.sickness?.includes('disk_failing')) ? 'failing' : 'stalled';
+  const around = sick.every((m) => m.ready === false) ? 'Requests go to the other members first. ' : '';
+  return {
+    tone: 'bad', sentence: `${sick.length > 1 ? 'The disks' : 'The disk'} of ${names(sick)} ${sick.length > 1 ? 'are' : 'is'} ${how}.`,
+    advice: `${around}Check the disk, and stop no other member meanwhile:`, command: dunlin('status'),
+  };
+}
+
 /**
  * The members whose clocks are further from the median than `dunlin status` allows.
  * @param {Member[]} members
@@ -174,6 +195,7 @@ export function verdict() {
       advice: 'Free some space, delete keys, or add a member. See how much is missing:', command: status,
     };
   }
+  if (all.some(hasSickDisk)) return sickDisks(all.filter(hasSickDisk));
   if (unready.length) return { tone: 'warn', sentence: `${names(unready)} ${unready.length > 1 ? 'are' : 'is'} not ready: ${unready[0].reason}.`, command: status };
   if (degraded) return { tone: 'warn', sentence: `${degraded.name} reports: ${degraded.degraded?.[0]}.`, command: status };
   const behind = farRegions().find(lagsTooMuch);

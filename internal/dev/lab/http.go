@@ -35,6 +35,9 @@ var actions = []struct {
 	{"/lab/nodes/{node}/kill", nil, sending(syscall.SIGKILL)},
 	{"/lab/nodes/{node}/freeze", nil, sending(syscall.SIGSTOP)},
 	{"/lab/nodes/{node}/thaw", nil, sending(syscall.SIGCONT)},
+	{"/lab/nodes/{node}/stall", nil, stalling(true)},
+	{"/lab/nodes/{node}/unstall", nil, stalling(false)},
+	{"/lab/nodes/{node}/clock", []string{"by"}, (*Lab).setClock},
 	{"/lab/nodes/{node}/start", nil, func(l *Lab, r *http.Request, _ web.Query) error { return l.owner.Start(r.PathValue("node")) }},
 	{"/lab/nodes/{node}/wipe", nil, func(l *Lab, r *http.Request, _ web.Query) error { return l.wipe(r.Context(), r.PathValue("node")) }},
 }

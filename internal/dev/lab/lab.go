@@ -1,5 +1,5 @@
 // Package lab is the laboratory of dunlin dev --lab: an HTTP server on loopback that delays, cuts, freezes and kills the nodes
-// of a real cluster, and the guided pages that use it.
+// of a real cluster, stalls their disks and sets their clocks wrong. The package also has the guided pages that use the server.
 //
 // The server runs in the process of dev, so it outlives every node. Each node disturbs its own links (package links). It gets
 // its table over a socket, one line of JSON for each change, and confirms each line with one byte.
@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/ailment"
 	"github.com/dunlindb/dunlin/internal/dev/links"
 	"github.com/dunlindb/dunlin/internal/fleet"
 )
@@ -39,6 +40,7 @@ type member struct {
 	fleet.Node
 	started     time.Time
 	frozen      bool
+	ailments    ailment.State
 	control     net.Conn
 	unconfirmed int // tables that were sent over control
 }
@@ -153,6 +155,12 @@ func (l *Lab) named(list string) (out []*member, err error) {
 	return out, nil
 }
 
+// order is a line on a node's socket.
+type order struct {
+	Links    links.Table
+	Ailments ailment.State
+}
+
 // send writes a node's table to its socket. mu is held.
 func (l *Lab) send(m *member) {
 	table := links.Table{}
@@ -161,7 +169,7 @@ func (l *Lab) send(m *member) {
 		table[peer.RPC], table[peer.Gossip] = link, link
 	}
 	_ = m.control.SetDeadline(time.Now().Add(confirmTimeout))
-	if json.NewEncoder(m.control).Encode(table) == nil { // it fails if the node has ended
+	if json.NewEncoder(m.control).Encode(order{table, m.ailments}) == nil { // it fails if the node has ended
 		m.unconfirmed++
 	}
 }
@@ -233,6 +241,9 @@ func (l *Lab) reset() (err error) {
 	l.Thaw()
 	l.mu.Lock()
 	l.ways = distances(l.members)
+	for _, m := range l.members {
+		m.ailments = ailment.State{}
+	}
 	l.spread()
 	l.mu.Unlock()
 	for _, n := range l.state().Nodes {
@@ -287,6 +298,9 @@ type nodeJSON struct {
 	URL    string `json:"url"`
 	State  string `json:"state"`
 	Wiped  bool   `json:"wiped,omitempty"` // the node is stopped, and has no data directory
+
+	Stalled     bool    `json:"disk_stalled,omitempty"`
+	ClockOffset float64 `json:"clock_offset_seconds,omitempty"`
 }
 
 type linkJSON struct {
@@ -301,7 +315,7 @@ func (l *Lab) state() stateJSON {
 	defer l.mu.Unlock()
 	s := stateJSON{Links: []linkJSON{}}
 	for _, m := range l.members {
-		s.Nodes = append(s.Nodes, nodeJSON{m.Name, m.Region, m.URL(""), m.state(), m.wiped()})
+		s.Nodes = append(s.Nodes, nodeJSON{m.Name, m.Region, m.URL(""), m.state(), m.wiped(), m.ailments.Stalled, m.ailments.Clock.Seconds()})
 		for _, peer := range l.members {
 			if way := l.ways[route{m, peer}]; way != (links.Way{}) {
 				s.Links = append(s.Links, linkJSON{m.Name, peer.Name, float64(way.Delay) / float64(time.Millisecond), way.Cut})

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/dunlindb/dunlin/api/web"
+	"github.com/dunlindb/dunlin/internal/ailment"
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/dev/links"
 	"github.com/dunlindb/dunlin/internal/node"
@@ -24,17 +25,18 @@ import (
 // controlFile is the descriptor of the socket that Launch passes to a node.
 const controlFile = 3
 
-// NodeDeps is for a process that Launch has started. It returns the world of a node whose links the laboratory controls. The node
-// gossips at the address gossip, and passes requests for /lab/ on to the address lab.
-func NodeDeps(lab, gossip string) (node.Deps, error) {
-	l := new(links.Links)
+// NodeDeps is for a process that Launch has started. It returns the world of a node whose links, disk and clock the laboratory controls.
+// The node gossips at the address gossip, and passes requests for /lab/ on to the address lab. When ctx ends, its disk works for good.
+func NodeDeps(ctx context.Context, lab, gossip string) (node.Deps, error) {
+	l, machine := new(links.Links), new(ailment.Machine)
+	context.AfterFunc(ctx, machine.EndStalls)
 	control := os.NewFile(controlFile, "lab")
-	tables := json.NewDecoder(control)
-	if err := applyTable(tables, l, control); err != nil {
+	orders := json.NewDecoder(control)
+	if err := obey(orders, l, machine, control); err != nil {
 		return node.Deps{}, fmt.Errorf("only dunlin dev --lab starts such a node: %w", err)
 	}
 	go func() {
-		for applyTable(tables, l, control) == nil {
+		for obey(orders, l, machine, control) == nil {
 		}
 	}()
 	packets, err := l.Gossip(gossip)
@@ -46,7 +48,10 @@ func NodeDeps(lab, gossip string) (node.Deps, error) {
 	return node.Deps{
 		Inspect: func(s *storage.Store, epochs func() *ring.Epochs) { own.store, own.epochs = s, epochs },
 		Network: network{transport.TCP(), l},
-		Tune:    func(_ *storage.Options, c *cluster.Config) { c.Transport = packets },
+		Now:     machine.Now,
+		Tune: func(o *storage.Options, c *cluster.Config) {
+			o.Commit, o.Probe, c.Transport = machine.Write, machine.Write, packets
+		},
 		Wrap: func(next http.Handler) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				switch {
@@ -62,12 +67,13 @@ func NodeDeps(lab, gossip string) (node.Deps, error) {
 	}, nil
 }
 
-func applyTable(tables *json.Decoder, l *links.Links, confirm io.Writer) error {
-	var t links.Table
-	if err := tables.Decode(&t); err != nil {
+func obey(orders *json.Decoder, l *links.Links, machine *ailment.Machine, confirm io.Writer) error {
+	var o order
+	if err := orders.Decode(&o); err != nil {
 		return err
 	}
-	l.Set(t)
+	l.Set(o.Links)
+	machine.Set(o.Ailments)
 	_, err := confirm.Write([]byte{1})
 	return err
 }

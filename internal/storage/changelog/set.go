@@ -165,6 +165,9 @@ func (s *Set) headOf(l *log) head {
 
 // maintaining runs fn under the lock of maintenance.
 func (s *Set) maintaining(ctx context.Context, fn func() error) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	select {
 	case s.maintenance <- struct{}{}:
 	case <-ctx.Done():

@@ -3,7 +3,8 @@
 import { curl, reason, request, root, sleep } from '../api.js';
 import { duration, list } from '../format.js';
 
-/** @typedef {{name: string, region?: string, url: string, state: 'running' | 'frozen' | 'stopped', wiped?: boolean}} LabNode */
+/** @typedef {{disk_stalled?: boolean, clock_offset_seconds?: number}} Ailments */
+/** @typedef {{name: string, region?: string, url: string, state: 'running' | 'frozen' | 'stopped', wiped?: boolean} & Ailments} LabNode */
 /** @typedef {{from: string, to: string, delay_ms: number, cut: boolean}} LabLink */
 /** @typedef {{nodes: LabNode[], links: LabLink[]}} State */
 /** @typedef {{name: string, answers: boolean, settled: boolean, keys?: Record<string, string[]>}} Disk  what one node holds of some keys */
@@ -41,10 +42,10 @@ export const stateNow = () => ({ nodes: lab.nodes, links: lab.links });
 export const way = (state, from, to) => state.links.find((l) => l.from === from && l.to === to);
 
 /**
- * Whether all nodes run, and no link is cut.
+ * Whether all nodes run, no disk is stalled, and no link is cut.
  * @param {State} state
  */
-export const whole = (state) => state.nodes.every((n) => n.state === 'running') && !state.links.some((l) => l.cut);
+export const whole = (state) => state.nodes.every((n) => n.state === 'running' && !n.disk_stalled) && !state.links.some((l) => l.cut);
 
 /**
  * The faults in words. The delays between regions are no faults.
@@ -56,6 +57,8 @@ export function faultsOf(state) {
   const cut = pairs.filter((p) => p.ways.some((w) => w?.cut)).map((p) => p.name);
   return [
     ...state.nodes.filter((n) => n.state !== 'running').map((n) => `${n.name} is ${n.wiped ? 'wiped' : n.state}`),
+    ...state.nodes.filter((n) => n.disk_stalled).map((n) => `the disk of ${n.name} is stalled`),
+    ...state.nodes.filter((n) => n.clock_offset_seconds).map((n) => `the clock of ${n.name} is wrong`),
     ...(cut.length ? [`${list(cut)} ${cut.length > 1 ? 'are' : 'is'} cut`] : []),
     ...pairs.filter((p) => p.near && p.ways[0]?.delay_ms).map((p) => `${p.name} takes ${duration(2 * (p.ways[0]?.delay_ms ?? 0))}`)];
 }

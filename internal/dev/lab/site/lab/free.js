@@ -5,19 +5,33 @@ import { nodeName } from '../chart.js';
 import { colour } from '../cluster.js';
 import { badge, field, h, notice, refresh, select } from '../dom.js';
 import { list } from '../format.js';
-import { disks, heldOf, lab, NODES, regions, showHeld } from './bench.js';
+import { control, disks, heldOf, lab, NODES, regions, showHeld } from './bench.js';
 import { slider } from './parts.js';
 import { record, timelineOf } from './record.js';
 
 const DRINKS = ['tea', 'coffee', 'juice', 'milk', 'cocoa', 'water'];
 
+/**
+ * The buttons that make a node sick, or well again. The sentence on top says if the laboratory is gone.
+ * @param {import('./bench.js').LabNode} node
+ */
+function ailments({ name, disk_stalled: stalled, clock_offset_seconds: offset }) {
+  const button = (/** @type {string} */ id, /** @type {string} */ text, /** @type {string} */ path) =>
+    h('button', { id, type: 'button', class: 'quiet', click: () => control(`nodes/${name}/${path}`).catch(() => {}) }, text);
+  return h('div', { class: 'ailments' },
+    stalled ? button(`disk-${name}`, 'Free the disk', 'unstall') : button(`disk-${name}`, 'Stall the disk', 'stall'),
+    offset ? button(`clock-${name}`, 'Set the clock right', 'clock?by=0') : button(`clock-${name}`, 'Clock +40 min', 'clock?by=40m'));
+}
+
 /** @param {import('./bench.js').LabNode} node */
-function replica({ name, state }) {
+function replica(node) {
+  const { name, state } = node;
   const holds = state === 'running' ? lab.held[name] : undefined;
   const cuts = lab.links.filter((l) => l.from === name && l.cut).length;
-  const fault = state === 'running' ? cuts === lab.nodes.length - 1 && 'cut off' : state;
+  const sickness = node.disk_stalled ? 'disk stalled' : Boolean(node.clock_offset_seconds) && 'wrong clock';
+  const fault = state !== 'running' ? state : cuts === lab.nodes.length - 1 ? 'cut off' : sickness;
   return h('div', { class: `replica ${colour(name)}` }, h('span', {}, nodeName(name), fault && badge('bad', fault)),
-    h('b', { id: `holds-${name}`, class: (!holds || holds === 'nothing') && 'absent' }, holds ?? 'no answer'));
+    h('b', { id: `holds-${name}`, class: (!holds || holds === 'nothing') && 'absent' }, holds ?? 'no answer'), ailments(node));
 }
 
 /**
