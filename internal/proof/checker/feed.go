@@ -130,7 +130,6 @@ func (h *History) judgeFollowers(keys map[string]*keyHistory) (out []Violation, 
 	for name, states := range h.holdings(names) {
 		for _, x := range states {
 			switch k := keys[name]; {
-			case strong[name] && !x.told && h.mayLookExpired(name, x):
 			case strong[name] || x.Strong != nil:
 				strongReads = append(strongReads, x.strongReads(name)...)
 			case k != nil:
@@ -160,16 +159,6 @@ func (x holding) strongReads(name string) (reads []*StrongOp) {
 		add(x.complete)
 	}
 	return reads
-}
-
-// mayLookExpired reports whether the listing that began a holding may have left out a strong key that still had a value. A listing judges
-// expiry by the clock of one node, but the key expires by those of a majority.
-func (h *History) mayLookExpired(name string, x holding) bool {
-	skew := h.Options.Skew
-	return skew > 0 && slices.ContainsFunc(h.Strong, func(o *StrongOp) bool {
-		return o.Key == name && o.TTL > 0 && o.Begin < x.from.End &&
-			o.Begin+o.TTL-skew < x.complete.End && x.from.Start < o.End+o.TTL+skew
-	})
 }
 
 // followerClient stands for a follower where operations name their client.

@@ -109,24 +109,13 @@ func TestTheFollowerOfAStrongBucketIsAReader(t *testing.T) {
 	expectRules(t, &History{Strong: write, Pages: []*Page{born, page(0, told)}}, NotLinearizable)
 }
 
-func TestAFastClockMayHideAnExpiringKeyFromTheListing(t *testing.T) {
-	for name, c := range map[string]struct {
-		ttl, skew time.Duration
-		want      []Rule
-	}{
-		"within the skew": {10 * time.Second, 9 * time.Second, nil},
-		"beyond the skew": {time.Minute, 9 * time.Second, []Rule{NotLinearizable}},
-		"right clocks":    {10 * time.Second, 0, []Rule{NotLinearizable}},
-		"no expiry":       {0, 9 * time.Second, []Rule{NotLinearizable}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			seen := StrongSeen{Found: true, Value: 7, Version: 1, Fence: 1}
-			put := &StrongOp{Key: "b/k", Kind: Put, Number: 7, TTL: c.ttl, Begin: time.Second, End: 2 * time.Second, StrongSeen: seen}
-			get := &StrongOp{Key: "b/k", Kind: Get, Begin: 8 * time.Second, End: 9 * time.Second, StrongSeen: seen}
-			listing := page(4, Page{First: true, Complete: true})
-			expectRules(t, &History{Options: Options{Skew: c.skew}, Strong: []*StrongOp{put, get}, Pages: []*Page{listing}}, c.want...)
-		})
-	}
+func TestAFastClockMustNotHideAnExpiringKeyFromTheListing(t *testing.T) {
+	seen := StrongSeen{Found: true, Value: 7, Version: 1, Fence: 1}
+	put := &StrongOp{Key: "b/k", Kind: Put, Number: 7, TTL: 10 * time.Second, Begin: time.Second, End: 2 * time.Second, StrongSeen: seen}
+	get := &StrongOp{Key: "b/k", Kind: Get, Begin: 8 * time.Second, End: 9 * time.Second, StrongSeen: seen}
+	listing := page(4, Page{First: true, Complete: true})
+	h := &History{Options: Options{Skew: 9 * time.Second}, Strong: []*StrongOp{put, get}, Pages: []*Page{listing}}
+	expectRules(t, h, NotLinearizable)
 }
 
 func TestAStartOverNeedsAReason(t *testing.T) {

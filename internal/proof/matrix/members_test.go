@@ -3,9 +3,7 @@ package matrix
 import (
 	"context"
 	"os"
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/dunlindb/dunlin/client"
 )
@@ -33,7 +31,7 @@ var memberRows = []row{
 		p := x.start("n3", "--weight=2", "--yes")
 		p.shows("is decided")
 		p.meetFault()
-		if p.wait(needsN1, p.warnedOfIt) {
+		if p.wait(needsN1) {
 			x.changeEnds()
 			x.equal("the weight of n3", x.member("n3").Weight, 2)
 		}
@@ -60,15 +58,6 @@ var memberRows = []row{
 		}
 	}},
 	{"remove", "", removeDead},
-}
-
-var awaitedMember = regexp.MustCompile(`it waits for (n\d), which is down`)
-
-// warnedOfIt accepts that a change waits for a member which its plan had named as silent, before the fault. A suspicion from the
-// previous row's cut can make n1 declare a member dead after awaitCalm, and the next cut keeps that member from refuting it.
-func (p *process) warnedOfIt(x *cell, message string) bool {
-	m := awaitedMember.FindStringSubmatch(message)
-	return x.fault.away() && m != nil && strings.Contains(p.out(), "answer again or are removed: "+m[1]+"\n")
 }
 
 // slowN4 makes a repair or a change last some seconds.
