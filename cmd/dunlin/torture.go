@@ -38,9 +38,12 @@ type tortureNowCmd struct{}
 // Help is shown below the flags of torture.
 func (tortureCmd) Help() string {
 	return `The nodes are processes of this program. They are killed (SIGKILL), one or all at once, also while they start, frozen
-(SIGSTOP), and stopped and started cleanly; with root the network between them is cut in both directions or one. Clients
-read, write, delete and retry over HTTP meanwhile. When the faults have ended every node must be ready by itself within a
-minute and all replicas be equal within three, and then nothing that was acknowledged may be missing.
+(SIGSTOP), and stopped and started cleanly. Their disks stall; with root the network between them is cut in both directions
+or one. Clients read, write, delete and retry over HTTP meanwhile. When the faults have ended every node must be ready by
+itself within a minute and all replicas be equal within three, and then nothing that was acknowledged may be missing.
+
+Unless --time is below 60s, one node then gets a wrong clock, a stalled disk, and repeated freezes, for 35s in all. Requests
+must not fail because of that node, and no value with a ttl may be lost.
 
 The directory of a run is deleted, unless a promise was broken: then it is kept, with the history. Ctrl-C ends the
 faults early.
@@ -70,7 +73,8 @@ func (tortureNowCmd) Run(ctx context.Context, c *tortureCmd, s *streams) (err er
 	}
 	opt := torture.Options{
 		Nodes: c.Nodes, Clients: c.Clients, Time: c.Time, Kills: c.Kills, Seed: *c.Seed, Durability: c.Durability, Network: c.Network,
-		Say: func(format string, args ...any) { fmt.Fprintf(s.err, format+"\n", args...) },
+		Examine: c.Time == 0 || c.Time >= tortureTime,
+		Say:     func(format string, args ...any) { fmt.Fprintf(s.err, format+"\n", args...) },
 	}
 	if err := invalidTorture(opt.Validate()); err != nil {
 		return err

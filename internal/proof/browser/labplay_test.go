@@ -117,6 +117,16 @@ func TestAReaderPlaysInTheLaboratory(t *testing.T) {
 		b.await("#result[data-done]", "n3 has read “<b>coffee” + “tea”")
 		b.await("#holds-n2", "“<b>coffee” + “tea”")
 	})
+	step("a sick node", "free", func(b *tab) {
+		b.press("#disk-n3")
+		b.await("body", "The disk of n3 is stalled.")
+		b.runStep("free-stalled")
+		b.await("#holds-n1", "“tea”")
+		b.press("#disk-n3")
+		b.press("#clock-n2")
+		b.await("body", "n2 reports: clock contradicted: this machine's clock is 40m0s ahead")
+		b.want("#disk-n3, #clock-n2", "Set the clock right|Stall the disk")
+	})
 	step("own faults stay", "copies", func(b *tab) {
 		b.press("#life-n3")
 		b.await(".map .stopped", "n3")

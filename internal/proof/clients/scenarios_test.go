@@ -26,6 +26,7 @@ func TestScenarios(t *testing.T) {
 		{name: "killed", nodes: 3, test: firstNodeFails("nodes/n1/kill")},
 		{name: "frozen", nodes: 3, test: firstNodeFails("nodes/n1/freeze")},
 		{name: "cut", nodes: 3, test: firstNodeFails("cut?from=n1")},
+		{name: "stalled", nodes: 3, test: firstDiskStalls},
 		{name: "half", nodes: 3, test: halfAnswers},
 		{name: "tokens", nodes: 1, flags: []string{"--access=required"}, test: func(t *testing.T, c *cluster) {
 			c.runInTurn(t, scenario{"refusals", refusals})
@@ -48,6 +49,11 @@ func firstNodeFails(action string) func(*testing.T, *cluster) {
 		c.awaitAlive(t, c.urls[1], 2)
 		c.runInTurn(t, scenario{"start", startAt(c.urls[0])})
 	}
+}
+
+func firstDiskStalls(t *testing.T, c *cluster) {
+	c.runAll(t, func() { c.Order(t, "nodes/n1/stall") }, whileANodeFails(c.urls[0])...)
+	c.runInTurn(t, scenario{"start", startAt(c.urls[0])})
 }
 
 func halfAnswers(t *testing.T, c *cluster) {

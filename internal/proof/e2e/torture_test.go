@@ -75,6 +75,11 @@ func TestTorture(t *testing.T) {
 	if number(t, out, "kills") == 0 || number(t, out, "freezes") == 0 || number(t, out, "cuts") == 0 || number(t, out, "acked") == 0 {
 		t.Error("some kind of fault was not met")
 	}
+	for _, sickness := range []string{"stalled disk", "fast clock", "slow clock", "flapping node"} {
+		if !strings.Contains(out, sickness) {
+			t.Errorf("no node had a %s", sickness)
+		}
+	}
 }
 
 // What was acknowledged without fsync outlives kills, too.

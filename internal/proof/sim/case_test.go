@@ -105,6 +105,7 @@ func (s *story) members(d *datadriven.TestData) (out []*member) {
 func (s *story) cluster(d *datadriven.TestData) (string, error) {
 	p := Plan{Seed: 1, Nodes: 5, Spares: 1, Zones: 1, Parts: 8, Clients: 1, Keys: 1, R: 2, W: 2, NetFaults: netFaults{least: time.Millisecond, most: 2 * time.Millisecond}}
 	p.OS = arg(d, "durability", "fsync") == "os"
+	p.Uncorrected = arg(d, "clocks", "corrected") == "uncorrected"
 	p.Move = arg(d, "addresses", "stay") == "change"
 	if after := arg(d, "reap", ""); after != "" {
 		var err error

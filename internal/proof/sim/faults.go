@@ -47,6 +47,8 @@ var faults = []fault{
 	{"slowlinks", (*strike).slowLinks},
 	{"stray", (*strike).stray},
 	{"strand", (*strike).strand},
+	{"sick", (*strike).sick},
+	{"stalleddisk", (*strike).stalledDisk},
 }
 
 // What is behind firstFaults was added later, and what is behind secondFaults, later still; each is drawn where Draw ended then.

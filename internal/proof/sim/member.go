@@ -59,6 +59,7 @@ type member struct {
 	dir    *storage.Dir   // that the node has open
 	gone   chan struct{}  // closed when the node is to stop: its disk delays nothing any more
 	offset time.Duration  // of its clock
+	wrong  time.Duration  // a further one, which the checker does not allow for
 	least  time.Duration  // offset that there was
 	most   time.Duration  // the same
 	slow   time.Duration  // most that a commit takes
@@ -69,6 +70,8 @@ type member struct {
 	noRoom bool           // at its last start, the disk had no room for anything
 	slips  bool           // the next commit fails, with nothing written
 	held   chan struct{}  // the next commit waits until it is closed; nil: it does not
+
+	resumed chan struct{} // all commits wait until it is closed; nil: they do not
 }
 
 // use is what a machine is for.
@@ -164,7 +167,7 @@ func (m *member) gossipAddr() string {
 func (m *member) now() time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return time.Now().Add(m.offset)
+	return time.Now().Add(m.offset + m.wrong)
 }
 
 // jump sets the member's clock forward, or back.
@@ -225,8 +228,10 @@ func (m *member) start(move bool) error {
 	gone := make(chan struct{})
 	n, err := node.Start(context.Background(), c, m.w.log, node.Deps{
 		Network: h, Listen: h.Listen, Dir: dir, Now: m.now, ReapAfter: m.w.plan.Reap,
+		Uncorrected: m.w.plan.Uncorrected,
 		Tune: func(s *storage.Options, cc *cluster.Config) {
 			s.Commit = func(commit func() error) error { return m.commit(gone, commit) }
+			s.Probe = func(probe func() error) error { return m.probe(gone, probe) }
 			s.Opened = m.opened
 			s.Statfs, s.HintBytes = m.statfs, m.w.plan.HintBytes
 			cc.Transport, cc.Rand = gossip, rand.New(rand.NewPCG(m.w.plan.Seed, uint64(m.no*1000+m.boots)))
@@ -317,6 +322,7 @@ var errDisk = errors.New("input/output error")
 // commit stands around every commit of the store: it takes its time, and may fail with the write done or not. What is
 // committed late and what is acknowledged late are both met by a crash meanwhile.
 func (m *member) commit(gone <-chan struct{}, commit func() error) error {
+	m.awaitDisk(gone)
 	m.mu.Lock()
 	first, fail := m.rnd.IntN(2) == 0, m.rnd.Float64() < m.broken
 	var wait time.Duration

@@ -52,6 +52,8 @@ type Plan struct {
 	Frail     string         // the machine with real files, which are damaged; empty: none
 	// FollowPause is the average time between two pages of a follower; 0: no bucket has one.
 	FollowPause time.Duration
+	// Uncorrected makes each node use its machine's clock. The protocols must survive that, since several clocks may be wrong at once.
+	Uncorrected bool
 	// Regions has the region of each machine, founders first; empty: there are no regions.
 	Regions []string
 }
@@ -68,6 +70,9 @@ func (p Plan) String() string {
 		p.Seed, p.Nodes, p.Zones, p.Parts, p.Length, strings.Join(p.Faults, " "), p.Gap, p.AtOnce,
 		p.Clients, p.Keys, p.Once, p.Pause, p.Size, p.R, p.W, p.Least, p.Retries, p.LWW, p.Typed, p.Strong, p.OS, p.Reap,
 		p.HintBytes, w.least, w.most, w.spike, w.loss, w.duplicate, p.Fsync, p.Skew, p.Move, p.Churn, p.Patience)
+	if p.Uncorrected {
+		text += ", clocks are not corrected"
+	}
 	if p.Batches {
 		text += ", batches"
 	}
@@ -180,7 +185,9 @@ func Draw(seed uint64) Plan {
 	p.drawAimed()
 	p.drawBelated()
 	p.drawNewcomer()
+	p.Uncorrected = true
 	p.drawSituations()
+	p.Uncorrected = p.Uncorrected && p.hasWrongClocks()
 	p.Typed = rand.New(rand.NewPCG(seed, typedStream)).IntN(100) < 40 && !p.OS // a power cut may take a bucket's type
 	p.Typed = p.Typed || p.strength["strand"] > 0
 	p.Batches = rand.New(rand.NewPCG(seed, batchStream)).IntN(100) < 50

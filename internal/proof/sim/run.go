@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/health"
 	"github.com/dunlindb/dunlin/internal/proof/checker"
 	"github.com/dunlindb/dunlin/internal/proof/workload"
 )
@@ -32,6 +33,10 @@ func Run(p Plan, log *slog.Logger) *Result {
 	res.Faults = w.counted()
 	w.reportBreaks()
 	w.history.Options.Skew, w.history.Options.Jump = w.skew(), w.jumped()
+	if p.hasWrongClocks() && !p.Uncorrected { // a node may take any other's time, and misjudge it over a slow link
+		w.history.Options.Skew += 2 * health.Tolerance
+		w.history.Options.Jump = w.history.Options.Skew
+	}
 	res.Violations = w.history.Judge()
 	res.Simulated = w.since()
 	return res
@@ -40,6 +45,11 @@ func Run(p Plan, log *slog.Logger) *Result {
 func (w *world) play(res *Result) error {
 	if err := errors.Join(w.startAll(), w.ready(), w.makeBuckets()); err != nil {
 		return err
+	}
+	if w.plan.strength["sick"] > 0 {
+		if err := w.makeBucketsToExamine(); err != nil {
+			return err
+		}
 	}
 	o := w.workloadOptions()
 	c := workload.Start(o, w.history)

@@ -28,6 +28,9 @@ var situations = []situation{
 	{"clocks", 5, 1051, (*Plan).drawClocks},
 	{"copies", 0, 1052, (*Plan).drawCopies},
 	{"regions", 6, 1054, (*Plan).drawRegions},
+	{"sick", 8, 3401, (*Plan).drawSick},
+	{"stalls", 15, 3485, (*Plan).drawStalls},
+	{"corrections", 30, 9420, (*Plan).drawCorrections},
 	{"followers", 30, 3379, (*Plan).drawFollowers},
 }
 

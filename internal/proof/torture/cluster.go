@@ -30,6 +30,7 @@ type member struct {
 	down     bool // ended on purpose, and to be started again
 	stopping bool // told to stop
 	frozen   bool
+	stalled  bool      // its disk
 	begun    time.Time // the latest process
 	turn     int       // changes with whatever makes earlier plans for it void
 	read     int64     // of its log, by tell
@@ -77,6 +78,7 @@ func newCluster(opt Options) (*cluster, error) {
 	}
 	for i, m := range c.members {
 		m.Args = m.Serve(hosts[i], seeds, "--cluster", "torture", "--min-free", "64MiB", "--durability", opt.Durability)
+		m.Args = append([]string{"torture-node", "--ailments", m.ailmentsFile()}, m.Args[2:]...) // in place of serve --stop-with-stdin
 	}
 	return c, nil
 }

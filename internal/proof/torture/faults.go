@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/ailment"
 	"github.com/dunlindb/dunlin/internal/proof/checker"
 )
 
@@ -20,7 +21,7 @@ type faults struct {
 	storm  bool      // nodes are killed as fast as they come back
 	err    error     // the machine, not the nodes, fails
 
-	deaths, freezes, nets *rand.Rand // of their own, so that none depends on how the others go
+	deaths, freezes, nets, stalls *rand.Rand // of their own, so that none depends on how the others go
 }
 
 type event struct {
@@ -51,13 +52,14 @@ var paces = map[string]pace{
 
 func newFaults(r *run) *faults {
 	source := func(n uint64) *rand.Rand { return rand.New(rand.NewPCG(r.opt.Seed, 1<<32+n)) }
-	f := &faults{run: r, deaths: source(1), freezes: source(2), nets: source(3)}
+	f := &faults{run: r, deaths: source(1), freezes: source(2), nets: source(3), stalls: source(4)}
 	if r.opt.Time > 0 {
 		f.end = time.Now().Add(r.opt.Time)
 	}
 	f.season()
 	f.watch()
 	f.freeze()
+	f.in(f.between(f.stalls, 1000, 4000), f.stall)
 	if r.lab != nil {
 		f.in(f.between(f.nets, 500, 2000), f.breakNetwork)
 	}
@@ -112,6 +114,7 @@ func (f *faults) calm() error {
 		f.must(f.lab.Heal())
 	}
 	for _, m := range f.members {
+		f.must(m.afflict(ailment.State{}))
 		if m.stopping {
 			if err := m.ended(stopLimit); err != nil {
 				f.breach("%v of being told to stop", err)

@@ -31,6 +31,7 @@ type Options struct {
 	Seed       uint64        // of all choices
 	Durability string        // of the nodes, fsync or os
 	Network    string        // one of the constants
+	Examine    bool          // after the faults, one node is made sick, and requests must not fail
 	Say        func(format string, args ...any)
 }
 

@@ -104,7 +104,7 @@ func (r *run) operations() (n int) {
 // introduce says which faults there are, and why not the others.
 func (r *run) introduce() {
 	r.say("%s", r.history.Title)
-	kinds := []string{"kill -9 of one and of all, also while they start", "freezes (SIGSTOP)", "clean restarts"}
+	kinds := []string{"kill -9 of one and of all, also while they start", "freezes (SIGSTOP)", "clean restarts", "stalled disks"}
 	if r.lab != nil {
 		kinds = append(kinds, "splits, one-way cuts, isolated nodes, flapping links (network namespaces)")
 		if r.canLose {
@@ -199,6 +199,11 @@ func (r *run) play(ctx context.Context) (*Result, error) {
 		res.Settled = time.Since(calm) - settleFor
 		r.say("at rest, all replicas equal, %.1f s after the last fault; reading all keys", res.Settled.Seconds())
 		r.clients.Conclude(r.observer)
+		if r.opt.Examine {
+			if err := r.examine(ctx); err != nil {
+				return nil, err
+			}
+		}
 	}
 	r.stop()
 	res.Violations = r.history.Judge()
