@@ -113,7 +113,7 @@ func (s *source) open(in io.Reader) (recordReader, error) {
 		}
 		return lines, nil
 	}
-	h, found := s.findHeader(head, lines.end)
+	h, found := s.findHeader(head[:bytes.LastIndexByte(head, lines.end)+1], lines.end) // the last line may have arrived in part
 	if !found {
 		head, _ = text.Peek(sniffed)
 		if bytes.Contains(head, []byte{lines.end, '{'}) { // only the first line is no record

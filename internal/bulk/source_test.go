@@ -241,6 +241,7 @@ func FuzzRead(f *testing.F) {
 	for _, text := range []string{
 		`{"key":1,"value":"dg==","encoding":"base64"}`, `[{"key":"k","siblings":[{"value":{"a":[1,"]"]}}]}]`,
 		"title\nkey;value\r\n\"a\"\"\"; \"b\r\n\"\n", "key\tvalue\ra\t\"b\"c", "\xff\xfek\x00e\x00y\x00\n\x00=\xd8",
+		"0\rkey\n\"",
 	} {
 		f.Add(text, true)
 		f.Add(text, false)
