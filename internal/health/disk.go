@@ -13,6 +13,8 @@ const (
 	stalledAfter = 4  // ticks in which writes were open, and none ended
 	probeAfter   = 3  // ticks without any write
 	wellAfter    = 12 // ticks without a sign of sickness
+
+	failingAfter = 3 // failed writes, without wellAfter ticks between two of them
 )
 
 // Disk is the disk of a node; *storage.Store satisfies it.
@@ -26,8 +28,9 @@ type Disk interface {
 // diskWatch turns the activity at each tick into a sickness. The zero value has seen a sound disk.
 type diskWatch struct {
 	last       replica.DiskActivity
-	open, idle int // ticks in a row in which no write ended: while one was open, and while none was
-	calm       int // ticks since the last sign of sickness
+	open, idle int    // ticks in a row in which no write ended: while one was open, and while none was
+	calm       int    // ticks since the last sign of sickness
+	failures   uint64 // failed writes since the disk was last well
 
 	sickness Sickness // "": none
 	cause    error    // of DiskFailing
@@ -43,18 +46,22 @@ func (w *diskWatch) observe(now replica.DiskActivity) (probe bool) {
 	case w.last.Open > 0:
 		w.open++
 	}
+	failed := now.Failed != w.last.Failed || now.Failing
+	w.failures += now.Failed - w.last.Failed
 	switch {
-	case now.Failed != w.last.Failed || now.Failing:
+	case now.Refusing || failed && w.failures >= failingAfter:
 		w.sickness, w.cause, w.calm = DiskFailing, now.Err, 0
 	case w.open >= stalledAfter:
 		w.sickness, w.cause, w.calm = DiskStalled, nil, 0
+	case failed:
+		w.calm = 0
 	default:
 		if w.calm++; w.calm >= wellAfter && w.open == 0 {
-			w.sickness, w.cause = "", nil
+			w.sickness, w.cause, w.failures = "", nil, 0
 		}
 	}
 	w.last = now
-	return now.Open == 0 && w.idle >= probeAfter
+	return now.Open == 0 && (w.idle >= probeAfter || now.Failing && w.sickness != DiskFailing)
 }
 
 // hangs reports whether a write is overdue at this moment.

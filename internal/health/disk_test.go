@@ -17,8 +17,10 @@ func TestDiskWatch(t *testing.T) {
 		"a short pause":        {"whhhhw", "......"},
 		"a stall, and its end": {"whhhhhh" + strings.Repeat("w", 12), ".....ss" + strings.Repeat("s", 11) + "."},
 		"slow all the time":    {"whhhhhbhhhhbhhhh", ".....sssssssssss"},
-		"a failure":            {"wf" + strings.Repeat("w", 12), ".f" + strings.Repeat("f", 11) + "."},
-		"no write after it":    {"f" + strings.Repeat(".", 14), "fff" + strings.Repeat("F", 12)},
+		"one failure":          {"wfww", ".P.."},
+		"rare failures":        {strings.Repeat("f"+strings.Repeat("w", 12), 3), strings.Repeat("P"+strings.Repeat(".", 12), 3)},
+		"failures":             {"fwff" + strings.Repeat("w", 12), "P.Pf" + strings.Repeat("f", 11) + "."},
+		"no write after them":  {"fff" + strings.Repeat(".", 14), "PPfff" + strings.Repeat("F", 12)},
 	} {
 		var w diskWatch
 		var a replica.DiskActivity

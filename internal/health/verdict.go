@@ -12,7 +12,7 @@ type Sickness string
 // The sicknesses.
 const (
 	DiskStalled       Sickness = "disk_stalled"       // a write to the disk has lately taken over a second
-	DiskFailing       Sickness = "disk_failing"       // a write to the disk has lately failed
+	DiskFailing       Sickness = "disk_failing"       // writes to the disk have lately failed
 	ClockContradicted Sickness = "clock_contradicted" // the node uses another time than its machine's
 	ClockDisputed     Sickness = "clock_disputed"     // a member uses another time, and no majority decides
 )

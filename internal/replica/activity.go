@@ -7,10 +7,10 @@ var ErrStalled = errors.New("the disk of this node is stalled")
 
 // DiskActivity counts a store's writes to its disk.
 type DiskActivity struct {
-	Open   int    // writes under way
-	Ended  uint64 // writes that have ended, in any way
-	Failed uint64 // writes that have failed. A disk that is known to be full is not failing
-	// Failing is set if the last write has failed, or if the store refuses all writes until it is opened anew.
-	Failing bool
-	Err     error // of the last failure
+	Open     int    // writes under way
+	Ended    uint64 // writes that have ended, in any way
+	Failed   uint64 // writes that have failed. A disk that is known to be full is not failing
+	Failing  bool   // the last write has failed, or the store is refusing
+	Refusing bool   // the store refuses all writes until it is opened anew
+	Err      error  // of the last failure
 }

@@ -26,7 +26,7 @@ func (s *Store) Activity() replica.DiskActivity {
 	defer s.activity.mu.Unlock()
 	counts := s.activity.counts
 	if err := s.Healthy(); err != nil {
-		counts.Failing, counts.Err = true, err
+		counts.Failing, counts.Refusing, counts.Err = true, true, err
 	}
 	return counts
 }
