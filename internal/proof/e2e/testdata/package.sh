@@ -12,7 +12,7 @@ ready() {
   return 1
 }
 get() { busybox wget -qO- "http://127.0.0.1:8000$1"; }
-answers() { busybox wget -qO- --header "Host: $1" http://127.0.0.1:8000/livez 2>&1; }
+answers() { busybox wget -qO- --header "Host: $1" http://127.0.0.1:8000/version 2>&1; }
 unit() { systemctl show --value -p "$1" dunlin; }
 holds() { [ "$(dunlin kv get demo greeting "$@")" = hello ]; }
 
