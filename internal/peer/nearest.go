@@ -16,6 +16,8 @@ const zoneEdge = 10 * time.Millisecond
 const regionEdge = time.Hour
 
 const (
+	// accusedEdge is added for each member that holds a peer for shaky. This node may have sent the peer nothing while it was away.
+	accusedEdge = time.Second
 	// shakyEdge puts a peer that failed lately behind the other nodes of its region.
 	shakyEdge = time.Minute
 	// sickEdge puts a node with a sick disk behind the nodes of all regions.
@@ -40,7 +42,7 @@ func (c *Client) Nearest(e *ring.Epochs, primaries []ring.NodeID) []ring.NodeID 
 	out := slices.Clone(primaries)
 	rank := make([]time.Duration, 0, ring.MaxN) // stays on the stack, unless the primaries of several epochs are more
 	rank = slices.Grow(rank, len(out))[:len(out)]
-	own := c.Place(e)
+	own, accused := c.Place(e), c.standings.Load().ranks
 	for i, id := range out {
 		switch {
 		case id == c.opt.Self:
@@ -50,7 +52,7 @@ func (c *Client) Nearest(e *ring.Epochs, primaries []ring.NodeID) []ring.NodeID 
 		case !c.Up(e, id):
 			rank[i] = math.MaxInt64
 		default:
-			rank[i] = c.Latency.Of(id) + c.handicap(id)
+			rank[i] = c.Latency.Of(id) + c.handicap(id) + min(time.Duration(accused[id])*accusedEdge, shakyEdge)
 			if LocalityOf(e, own, id) == AtOther {
 				rank[i] += zoneEdge
 			}
