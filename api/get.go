@@ -24,7 +24,7 @@ func (a *api) get(w http.ResponseWriter, r *http.Request, q web.Query) *web.Prob
 	if p != nil {
 		return p
 	}
-	if c.session, p = t.sessionOf(r, q, a.deps.Now); p != nil {
+	if c.session, p = t.sessionOf(r, q, a.deps.SessionNow); p != nil {
 		return p
 	}
 	if c.chosen {

@@ -142,7 +142,7 @@ func (a *api) writeOf(w http.ResponseWriter, r *http.Request, q web.Query, fresh
 	if wr, p = a.newWrite(t, q); p != nil {
 		return wr, p
 	}
-	if wr.session, p = t.sessionOf(r, q, a.deps.Now); p != nil {
+	if wr.session, p = t.sessionOf(r, q, a.deps.SessionNow); p != nil {
 		return wr, p
 	}
 	if p = checkWholeWrite(r.Header); p != nil {

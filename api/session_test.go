@@ -134,7 +134,6 @@ func TestASessionByHeaderGetsShortAgain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w.handler.api.deps.Now = time.Now
 		hears := func() session.Hears {
 			if _, err := c.Bucket("b").Get(t.Context(), "k0", client.Read{R: "1"}); err != nil {
 				t.Fatal(err)

@@ -26,6 +26,13 @@ func (n *Node) setClock() {
 	}
 }
 
+func (n *Node) sessionNow() time.Time {
+	if n.deps.SessionNow != nil {
+		return n.deps.SessionNow()
+	}
+	return n.now()
+}
+
 // skew returns by how much the times of the members may differ.
 func (n *Node) skew() time.Duration {
 	if n.deps.Uncorrected || n.health.Verdict().Clock.Sickness == health.ClockDisputed {

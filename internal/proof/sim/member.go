@@ -226,9 +226,13 @@ func (m *member) start(move bool) error {
 		return err
 	}
 	gone := make(chan struct{})
+	var sessionNow func() time.Time
+	if m.w.plan.hasWrongClocks() { // a session may forget early if several clocks are hours apart, and the checker allows no forgetting
+		sessionNow = time.Now
+	}
 	n, err := node.Start(context.Background(), c, m.w.log, node.Deps{
 		Network: h, Listen: h.Listen, Dir: dir, Now: m.now, ReapAfter: m.w.plan.Reap,
-		Uncorrected: m.w.plan.Uncorrected,
+		Uncorrected: m.w.plan.Uncorrected, SessionNow: sessionNow,
 		Tune: func(s *storage.Options, cc *cluster.Config) {
 			s.Commit = func(commit func() error) error { return m.commit(gone, commit) }
 			s.Probe = func(probe func() error) error { return m.probe(gone, probe) }
