@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 	_ "unsafe" // for go:linkname
 )
@@ -46,12 +47,12 @@ type changeCheck struct {
 
 	mu        sync.Mutex
 	ended     *sync.Cond
-	manifest  *manifest // nil: the index is in memory
-	running   bool
-	compactor int  // of the merge that runs
-	tables    int  // that it has logged
-	failed    bool // a change has: the manifest in badger's memory may be wrong
-	closing   bool // badger waits for its compactors
+	manifest  *manifest   // nil: the index is in memory
+	running   atomic.Bool // may be read without mu, which is held during a sync
+	compactor int         // of the merge that runs
+	tables    int         // that it has logged
+	failed    bool        // a change has: the manifest in badger's memory may be wrong
+	closing   bool        // badger waits for its compactors
 }
 
 // checkChanges begins to check the changes in a directory; with an empty path, in memory.
@@ -88,11 +89,12 @@ func (c *changeCheck) letGo() {
 func (c *changeCheck) merged(compactor int, keys uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.running && c.compactor != compactor || !c.running && c.failed && !c.closing {
+	for c.running.Load() && c.compactor != compactor || !c.running.Load() && c.failed && !c.closing {
 		c.ended.Wait()
 	}
-	if !c.running {
-		c.running, c.compactor, c.tables = true, compactor, 0
+	if !c.running.Load() {
+		c.running.Store(true)
+		c.compactor, c.tables = compactor, 0
 		c.ended.Broadcast() // a merge has several goroutines
 	}
 	if keys > 0 {
@@ -104,15 +106,15 @@ func (c *changeCheck) merged(compactor int, keys uint64) {
 func (c *changeCheck) runs(compactor int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.running && c.compactor == compactor
+	return c.running.Load() && c.compactor == compactor
 }
 
 // end notes that a compactor's merge is done, or has failed.
 func (c *changeCheck) end(compactor int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.running && c.compactor == compactor {
-		c.running = false
+	if c.running.Load() && c.compactor == compactor {
+		c.running.Store(false)
 		c.ended.Broadcast()
 	}
 }

@@ -20,6 +20,9 @@ const (
 // flushFailed is how badger's line begins when it could not write a memtable to a table. Its argument is the error.
 const flushFailed = "error flushing memtable to disk"
 
+// mergeForced is how the line begins that Flatten logs before each merge.
+const mergeForced = "Attempting to compact with"
+
 // logger passes badger's log lines on, and tells the index of merges and failures. What badger calls info is detail to us.
 type logger struct {
 	log *slog.Logger
@@ -32,7 +35,12 @@ func (l logger) line(level slog.Level, format string, args []any) {
 	}
 }
 
-func (l logger) Infof(format string, args ...any) { l.line(slog.LevelDebug, format, args) }
+func (l logger) Infof(format string, args ...any) {
+	l.line(slog.LevelDebug, format, args)
+	if strings.HasPrefix(format, mergeForced) {
+		l.x.beforeForcedMerge()
+	}
+}
 
 func (l logger) Errorf(format string, args ...any) {
 	l.line(slog.LevelError, format, args)

@@ -2,6 +2,7 @@ package index
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"os"
 	"path/filepath"
@@ -21,12 +22,12 @@ const (
 	valueLog    = ".vlog"   // no value is large enough for it
 	discarded   = "DISCARD" // what is garbage in value logs
 
-	fillerBytes = 500_000          // of one record that fills a memtable
+	fillerBytes = 2 << 10          // of one key that fills a memtable
 	flushLimit  = 10 * time.Second // for badger to write a full memtable
 	flushPause  = 20 * time.Millisecond
 )
 
-// fillerKey is the key of what fills memtables. Nobody else may use it.
+// fillerKey begins the keys that fill memtables. Nobody else may use such keys.
 var fillerKey = []byte{'z'}
 
 // lowestKey is deleted with each change of fillerKey, so that a table of fillers overlaps all others. badger brings level 0 down only as far
@@ -63,13 +64,16 @@ func (x *Index) Flush(ctx context.Context, goOn func() error) error {
 	if err != nil {
 		return err
 	}
-	filler := make([]byte, min(fillerBytes, x.db.Opts().ValueThreshold-1)) // a larger value would go to badger's value log
-	for written := int64(0); written <= x.db.Opts().MemTableSize; written += int64(len(filler)) {
+	step := x.db.Opts().MemTableSize / 16
+	for written := int64(0); written <= x.db.Opts().MemTableSize; written += step {
 		if err := errors.Join(ctx.Err(), goOn()); err != nil {
 			return err
 		}
-		if err := x.update(func(t Txn) error { return errors.Join(t.Delete(lowestKey), t.Set(fillerKey, filler)) }); err != nil {
+		if err := x.update(func(t Txn) error { return addFiller(t, step) }); err != nil {
 			return err
+		}
+		if _, newest, err := Memtables(dir); err == nil && newest > last {
+			break // more would only fill the next memtable
 		}
 	}
 	if err := x.update(func(t Txn) error { return errors.Join(t.Delete(lowestKey), t.Delete(fillerKey)) }); err != nil {
@@ -88,6 +92,19 @@ func (x *Index) Flush(ctx context.Context, goOn func() error) error {
 		}
 	}
 	return nil // later
+}
+
+// addFiller takes so many bytes of the memtable. It deletes long keys that differ only at their ends, and take little of a table.
+func addFiller(t Txn, bytes int64) error {
+	for i := range bytes/fillerBytes + 1 {
+		key := make([]byte, fillerBytes)
+		copy(key, fillerKey)
+		binary.BigEndian.PutUint16(key[fillerBytes-2:], uint16(i))
+		if err := t.Delete(key); err != nil {
+			return err
+		}
+	}
+	return t.Delete(lowestKey)
 }
 
 func (x *Index) update(fn func(Txn) error) error {

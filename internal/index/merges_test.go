@@ -103,8 +103,8 @@ func TestMergesTakeTurns(t *testing.T) {
 		c.merged(0, 5)
 		for compactor, tables := range []int{3, 2} {
 			synctest.Wait()
-			if !c.running || c.compactor != compactor || c.tables != tables {
-				t.Errorf("running %v, compactor %d with %d tables, want %d with %d", c.running, c.compactor, c.tables, compactor, tables)
+			if !c.running.Load() || c.compactor != compactor || c.tables != tables {
+				t.Errorf("running %v, compactor %d with %d tables, want %d with %d", c.running.Load(), c.compactor, c.tables, compactor, tables)
 			}
 			c.end(compactor)
 		}
@@ -120,8 +120,8 @@ func TestNoMergeBeginsAfterAFailure(t *testing.T) {
 		c.end(0)
 		go c.merged(0, 5)
 		for _, closing := range []bool{false, true} {
-			if synctest.Wait(); c.running != closing {
-				t.Errorf("closing %v, running %v", closing, c.running)
+			if synctest.Wait(); c.running.Load() != closing {
+				t.Errorf("closing %v, running %v", closing, c.running.Load())
 			}
 			c.letGo()
 		}

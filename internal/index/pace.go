@@ -54,5 +54,5 @@ func (p *pace) pause(took time.Duration) {
 
 func (p *pace) urgent() bool {
 	x := p.index.Load()
-	return x != nil && x.tables().Level0Tables >= urgentTables
+	return x != nil && (x.compacting.Load() != nil || x.tables().Level0Tables >= urgentTables)
 }
