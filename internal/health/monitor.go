@@ -34,6 +34,8 @@ type Deps struct {
 	// Recovered receives each sickness of this node that has ended.
 	Recovered func(Sickness)
 	Log       *slog.Logger
+	// PassedBefore is a result of Passed from before this start, or the zero time.
+	PassedBefore time.Time
 }
 
 // Monitor keeps a node's Verdict. It is safe for concurrent use.
@@ -43,6 +45,7 @@ type Monitor struct {
 	settled atomic.Pointer[settlement]
 	accused atomic.Pointer[[]ring.NodeID] // by this node
 	avoided atomic.Pointer[[]ring.NodeID] // of the standings
+	passed  atomic.Int64                  // see Passed; Unix milliseconds, or 0
 	wake    chan struct{}
 
 	mu      sync.Mutex
@@ -51,6 +54,7 @@ type Monitor struct {
 	// Only the loop uses these.
 	disk      diskWatch
 	ruling    ruling
+	backing   backing
 	standings Standings
 	phase     phase
 	asked     time.Time // when the last round of calls began
@@ -70,7 +74,7 @@ type settlement struct {
 
 // New returns a Monitor whose verdict is that all is well. Close it, also if it was not started.
 func New(d Deps) *Monitor {
-	m := &Monitor{deps: d, wake: make(chan struct{}, 1), members: map[ring.NodeID]*member{}}
+	m := &Monitor{deps: d, wake: make(chan struct{}, 1), members: map[ring.NodeID]*member{}, backing: backing{zero: d.PassedBefore}}
 	m.life, m.stop = context.WithCancel(context.Background())
 	m.verdict.Store(&Verdict{})
 	m.accused.Store(new([]ring.NodeID))
@@ -208,6 +212,7 @@ func (m *Monitor) judgeClock(clock *clockState, h hearing) (settled bool) {
 		return false
 	}
 	m.ruling = r
+	m.judgePassed(clock, h)
 	s := m.settled.Load()
 	stays := clock.standing != unchecked && s.done && s.jumps == clock.jumps
 	borrowed := clock.standing == unchecked && r.standing == confirmed
