@@ -120,3 +120,22 @@ func foreignOf(o vclock.Object) (dots vclock.VersionVector) {
 	}
 	return dots
 }
+
+// worthDropping is the least number of notes for which a resting key is written again.
+const worthDropping = 4
+
+// NotesEnd returns the Unix milliseconds from which an accept would drop all notes of a register with a value. It returns 0 if the
+// notes are not worth an accept. It decodes no note.
+func NotesEnd(o vclock.Object) int64 {
+	for i := range o.Siblings {
+		if sib := &o.Siblings[i]; sib.Dot.Actor == accepted && !sib.Deleted {
+			d := wire.NewDecoder(sib.Value)
+			d.ArrayOf(envelopeFields)
+			_, _, _, _ = d.Uint(), d.Uint(), d.Uint(), d.Int()
+			if d.Array(maxNotes) >= worthDropping {
+				return sib.Stamp.Millis() + vclock.RetryWindow.Milliseconds() + 1
+			}
+		}
+	}
+	return 0
+}

@@ -28,7 +28,7 @@ type Proposal struct {
 	Object vclock.Object
 	// Answer is for the client, once a majority has voted.
 	Answer Answer
-	// NewValue says that the state has a value which no primary holds yet. A nearly full disk refuses only such a state.
+	// NewValue says that the state has a value which no primary holds yet, and renews no lock. A nearly full disk refuses only such a state.
 	NewValue bool
 }
 
@@ -99,7 +99,16 @@ func (p *Proposer) Propose(ballot uint64, f Found) Proposal {
 			p.sent = append(p.sent, sent{ballot, a})
 		}
 	}
-	return Proposal{Ballot: ballot, Object: s.accept(ballot, now, f.foreign), Answer: a, NewValue: changed && s.found}
+	return Proposal{Ballot: ballot, Object: s.accept(ballot, now, f.foreign), Answer: a, NewValue: changed && s.found && !p.Renews(f)}
+}
+
+// maxRenewal is the length of the largest value that counts as a lock, in bytes.
+const maxRenewal = 4 << 10
+
+// Renews reports whether the request renews a lock: it names the version of a small value that expires, and writes no larger one.
+func (p *Proposer) Renews(f Found) bool {
+	op, s := &p.Op, &f.state
+	return op.Kind == Put && op.expires() && op.Match != nil && s.expiry != 0 && len(op.Value) <= min(len(s.value), maxRenewal)
 }
 
 // noted reports whether an answer gets a note. A refused retry gets one, so that a delayed first attempt does nothing.

@@ -120,19 +120,19 @@ func (c *conduct) shortcut(ctx context.Context, at *place, sending *sends) (t tr
 	promise := register.Promise(own.Object.Context)
 	c.proposer.Observe(promise, own.Round)
 	guess, err := register.Own(own.Object, s.deps.Now().UnixMilli())
-	if _, unchanged := c.proposer.Peek(guess); unchanged || c.req.Kind == register.Read {
+	if _, unchanged := c.proposer.Peek(guess); (unchanged || c.req.Kind == register.Read) && !c.req.rewrite {
 		if res, ok := s.peek(ctx, at, c.req, own); ok {
 			return try{result: res}, true
 		}
 	}
-	if failure := s.noRoom(at, c.req); failure != nil {
+	if failure := s.noRoom(at, c.req); failure != nil && !c.proposer.Renews(guess) {
 		return try{failure: failure}, true
 	}
 	last := s.ballots.take(c.id) // rule 4
 	if last != 0 && promise > last {
 		s.ballots.clear()
 	}
-	if err != nil || last == 0 || promise > last || register.Ballot(own.Object.Context) != last {
+	if err != nil || c.req.rewrite || last == 0 || promise > last || register.Ballot(own.Object.Context) != last {
 		return try{}, false
 	}
 	proposal, ok := c.proposer.Continue(last, guess)

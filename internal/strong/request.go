@@ -11,6 +11,8 @@ type Request struct {
 	Bucket, Key string
 	register.Op
 	Trace *peer.Trace // nil: not recorded
+
+	rewrite bool // a read that takes no shortcut; it is never forwarded
 }
 
 // Result is the answer to a request that took effect, or that the register refused.
