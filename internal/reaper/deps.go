@@ -76,6 +76,7 @@ type Deps struct {
 	Peers    Caller
 	View     View
 	Known    func() error          // why another member might let an older copy of this node's disk in; nil: none would
+	Short    func() bool           // whether this node's disk is short of room, so that the driver hurries; nil: never
 	Log      *slog.Logger          // nil: slog.Default()
 	Registry prometheus.Registerer // nil: metrics are kept but not published
 	Rand     *rand.Rand            // spreads the scans; nil: seeded by chance
@@ -87,7 +88,8 @@ type Options struct {
 	// MinAge is how old a tombstone must be. Default 1 min. It is no part of the proof: it spares rounds on keys that
 	// replicas still differ on.
 	MinAge time.Duration
-	// ScanEvery is the pause between two looks for candidates in a partition that had none. Default 5 min.
+	// ScanEvery is the pause between two looks for candidates in a partition that had none. Default 5 min. After a round that took all
+	// candidates, the pause is half as long.
 	ScanEvery time.Duration
 	// PassEvery is the least pause between two rounds of a partition. Default 5 s. With less, rounds could outrun the floor of
 	// ballots in package register.
@@ -122,6 +124,9 @@ func (d *Deps) validate() error {
 	}
 	if d.Rand == nil {
 		d.Rand = rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
+	}
+	if d.Short == nil {
+		d.Short = func() bool { return false }
 	}
 	if d.Now == nil {
 		d.Now = time.Now

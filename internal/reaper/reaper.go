@@ -20,6 +20,7 @@ const (
 	maxRetry   = 30 * time.Second
 	wakeEvery  = 5 * time.Second // to see a new layout
 	lockCount  = 64
+	hurry      = 20 * time.Second // bounds every pause, and MinAge, while the disk is short
 )
 
 // Reaper reaps the partitions that this node is the first primary of, and answers the drivers of the others.
@@ -34,11 +35,12 @@ type Reaper struct {
 	statements map[int]statement // by partition
 
 	// Of the driver's loop alone.
-	open  map[int]*openRound
-	used  [slots]bool
-	off   map[int]map[replica.Key]time.Time // keys put off, and until when
-	leads func(*ring.Ring, int) bool
-	each  func([]ring.NodeID, func(ring.NodeID))
+	open    map[int]*openRound
+	used    [slots]bool
+	off     map[int]map[replica.Key]time.Time // keys put off, and until when
+	backlog map[int]bool                      // the last batch of a partition may have left candidates
+	leads   func(*ring.Ring, int) bool
+	each    func([]ring.NodeID, func(ring.NodeID))
 
 	start, stop sync.Once
 	cancel      context.CancelFunc
@@ -58,6 +60,7 @@ func New(d Deps, opt Options) (*Reaper, error) {
 		statements: map[int]statement{},
 		open:       map[int]*openRound{},
 		off:        map[int]map[replica.Key]time.Time{},
+		backlog:    map[int]bool{},
 		leads:      func(rg *ring.Ring, p int) bool { return rg.Primaries(p)[0] == d.Self },
 		each:       inParallel,
 		done:       make(chan struct{}),
@@ -103,10 +106,11 @@ func (r *Reaper) run() {
 			r.plan(&s, rg)
 		}
 		r.takeMarksOff(&s)
+		r.advanceIfShort(&s)
 		if len(s.queue) > 0 && !time.Now().Before(s.queue[0].due) {
 			d := &s.queue[0]
 			v := r.visit(r.ctx, d.partition)
-			d.due = time.Now().Add(r.pause(&s, d.partition, v))
+			d.due = time.Now().Add(r.hurried(r.pause(&s, d.partition, v)))
 			heap.Fix(&s.queue, 0)
 		}
 		wait := wakeEvery
@@ -121,6 +125,7 @@ func (r *Reaper) run() {
 type schedule struct {
 	epoch  uint64
 	marked time.Time // when marks of earlier rounds are looked for; zero: there are none
+	short  bool      // the disk was short at the last look
 	queue  dueQueue
 	pause  map[int]time.Duration // how long the last wait was
 }
@@ -143,6 +148,7 @@ func (q *dueQueue) Pop() any          { panic("reaper: partitions are never take
 func (r *Reaper) plan(s *schedule, rg *ring.Ring) {
 	now := time.Now()
 	s.epoch, s.marked, s.queue = rg.Epoch(), now, s.queue[:0]
+	s.short = false
 	clear(s.pause)
 	clear(r.off)
 	for p := range rg.Partitions() {
@@ -194,7 +200,10 @@ func (r *Reaper) pause(s *schedule, p int, v verdict) time.Duration {
 		return r.opt.ScanEvery - time.Duration(r.deps.Rand.Int64N(int64(r.opt.ScanEvery/8+1)))
 	case worked:
 		delete(s.pause, p)
-		return r.opt.PassEvery
+		if r.backlog[p] {
+			return r.opt.PassEvery
+		}
+		return max(r.opt.PassEvery, r.opt.ScanEvery/2) // candidates gather meanwhile, and share a round
 	}
 	limit := r.opt.ScanEvery
 	if r.open[p] != nil {
@@ -202,4 +211,26 @@ func (r *Reaper) pause(s *schedule, p int, v verdict) time.Duration {
 	}
 	s.pause[p] = min(limit, max(firstRetry, 2*s.pause[p]))
 	return s.pause[p]
+}
+
+// hurried shortens a time while the disk is short.
+func (r *Reaper) hurried(d time.Duration) time.Duration {
+	if d > hurry && r.deps.Short() {
+		return hurry
+	}
+	return d
+}
+
+// advanceIfShort brings all visits forward when the disk has become short.
+func (r *Reaper) advanceIfShort(s *schedule) {
+	was := s.short
+	if s.short = r.deps.Short(); was || !s.short {
+		return
+	}
+	latest := time.Now().Add(hurry)
+	for i := range s.queue { // this keeps the order of the heap
+		if d := &s.queue[i]; d.due.After(latest) {
+			d.due = latest
+		}
+	}
 }
