@@ -45,7 +45,7 @@ func (n *Node) skew() time.Duration {
 func (n *Node) joinHealth() {
 	n.health = health.New(health.Deps{
 		Self: n.self(), Clock: n.clock, Disk: n.store, Epochs: n.cluster.Epochs, Alive: n.cluster.Alive, Started: n.gate.Opened,
-		Call: n.transport.Call, Shaky: n.peers.Shaky, Log: n.log,
+		Call: n.transport.Call, Shaky: n.peers.Shaky, Log: n.log, PassedBefore: n.passedBefore(),
 		Changed: func(s health.Standings) { n.peers.SetStandings(s.Avoided, s.Ranks) },
 		Recovered: func(s health.Sickness) {
 			what := strings.ReplaceAll(string(s), "_", " ")

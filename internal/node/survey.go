@@ -36,7 +36,7 @@ func (n *Node) joinSurvey() {
 // ownReport lists the partitions that this node has a reason to doubt.
 func (n *Node) ownReport(v view) (r survey.Report) {
 	if c, known := v.store.Contents(); known {
-		r.Contents = new(survey.Contents(c))
+		r.Contents = new(survey.Contents{Keys: c.Keys, Bytes: c.Bytes})
 	}
 	e := v.Epochs()
 	if e == nil {
@@ -77,9 +77,10 @@ func (n *Node) ownReport(v view) (r survey.Report) {
 var (
 	underReplicatedDesc = prometheus.NewDesc("dunlin_cluster_underreplicated_partitions",
 		"Partitions of the whole cluster that have a replica which is down or may lack writes. 0: all data is on all its replicas.", nil, nil)
-	roundTripDesc = prometheus.NewDesc("dunlin_peer_rtt_seconds", "Round trip to another member, measured during the scrape.", []string{"peer"}, nil)
-	keysDesc      = prometheus.NewDesc("dunlin_storage_keys", "Keys with a value on this node.", nil, nil)
-	dataBytesDesc = prometheus.NewDesc("dunlin_storage_data_bytes", "Bytes of this node's keys, values and versions, before compression.", nil, nil)
+	roundTripDesc  = prometheus.NewDesc("dunlin_peer_rtt_seconds", "Round trip to another member, measured during the scrape.", []string{"peer"}, nil)
+	keysDesc       = prometheus.NewDesc("dunlin_storage_keys", "Keys with a value on this node.", nil, nil)
+	tombstonesDesc = prometheus.NewDesc("dunlin_storage_tombstones", "Deleted and swept keys on this node that wait to be reaped.", nil, nil)
+	dataBytesDesc  = prometheus.NewDesc("dunlin_storage_data_bytes", "Bytes of this node's keys, values and versions, before compression.", nil, nil)
 )
 
 // surveyCollector leaves out a figure that is not known, where a gauge would show 0.
@@ -91,7 +92,7 @@ type surveyCollector struct {
 
 // Describe implements prometheus.Collector.
 func (c *surveyCollector) Describe(descs chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{underReplicatedDesc, roundTripDesc, keysDesc, dataBytesDesc} {
+	for _, d := range []*prometheus.Desc{underReplicatedDesc, roundTripDesc, keysDesc, tombstonesDesc, dataBytesDesc} {
 		descs <- d
 	}
 }
@@ -105,6 +106,7 @@ func (c *surveyCollector) Collect(metrics chan<- prometheus.Metric) {
 	}
 	if held, known := c.view.store.Contents(); known {
 		gauge(keysDesc, float64(held.Keys))
+		gauge(tombstonesDesc, float64(held.Tombstones))
 		gauge(dataBytesDesc, float64(held.Bytes))
 	}
 	shared, _, _ := c.shared.Do("", func() (any, error) {

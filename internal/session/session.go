@@ -77,7 +77,7 @@ type Change struct {
 // After returns what an answer changes.
 func (s Session) After(a Answer) (c Change) {
 	old := s.Of(a.Key)
-	for _, x := range a.Object.Siblings { // also tombstones and expired values: they have replaced something
+	for _, x := range writesOf(a.Object) { // also tombstones and expired values: they have replaced something
 		n := Name{Key: a.Key, Actor: actorOf(x.Dot.Actor), Counter: x.Dot.Counter, Late: a.Late}
 		if a.LastWriteWins {
 			n.Stamp = x.Stamp
@@ -106,6 +106,21 @@ func (s Session) After(a Answer) (c Change) {
 		c.bound(s)
 	}
 	return c
+}
+
+// writesOf returns the siblings of an object. A remnant does not name the writes that it has replaced, so the entries of the context
+// that have no sibling take its place.
+func writesOf(o vclock.Object) (writes []vclock.Sibling) {
+	i := slices.IndexFunc(o.Siblings, func(s vclock.Sibling) bool { return s.Dot.Actor == vclock.RemnantActor() })
+	if i < 0 {
+		return o.Siblings
+	}
+	for _, d := range o.Context {
+		if !slices.ContainsFunc(o.Siblings, func(s vclock.Sibling) bool { return s.Dot == d }) {
+			writes = append(writes, vclock.Sibling{Dot: d, Stamp: o.Siblings[i].Stamp})
+		}
+	}
+	return slices.Concat(writes, o.Siblings[:i], o.Siblings[i+1:])
 }
 
 // forgetOldest makes the change leave the session with its latest names, as many as fit into regionalBytes.

@@ -15,13 +15,13 @@ import (
 // A segment gives its room back only when all that is needed has left it. On a disk without room for that, moving a part would use up what is
 // kept for deletes, which are the way out.
 func TestCollectionLeavesTheRoomForDeletes(t *testing.T) {
-	const keys, size, room = 40, 256 << 10, 4 << 20
+	const keys, size, room = 40, 256 << 10, 6 << 20
 	var store atomic.Pointer[Store] // set: the disk has capacity bytes for the journal
-	var capacity int64
+	var capacity atomic.Int64
 	s, _ := openTest(t, t.TempDir(), Options{Durability: OS, Partitions: 8, MinFree: 256 << 20, Statfs: func(string) (uint64, uint64, error) {
 		if s := store.Load(); s != nil {
 			used, _ := s.journal.since(0)
-			return uint64(capacity - used), 100 << 30, nil
+			return uint64(capacity.Load() - used), 1 << 30, nil // the guard keeps no room for so large a segment
 		}
 		return 100 << 30, 100 << 30, nil
 	}})
@@ -36,7 +36,7 @@ func TestCollectionLeavesTheRoomForDeletes(t *testing.T) {
 	first := s.journal.ids()[0]
 	used, _ := s.journal.since(0)
 	s.guard.Measure()
-	capacity = used + int64(s.guard.Mark(diskguard.Nothing)) + room
+	capacity.Store(used + int64(s.guard.Mark(diskguard.Nothing)) + room)
 	store.Store(s)
 	for range 20 {
 		s.guard.Measure()

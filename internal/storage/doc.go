@@ -38,10 +38,12 @@
 // # Parts
 //
 // Package record encodes a record, cache keeps recently used records in memory, and diskguard refuses writes before the disk is full.
+// Package agenda remembers where work is due, and sweep decides what a record may lose.
 //
 // # Goroutines
 //
 // A Store owns one goroutine a shard, one that finishes what was being dropped, one that collects the journal's garbage, one that
 // rebuilds the names, and one that builds the Merkle trees and counts anew what has become doubtful.
-// Close stops them and waits for them.
+// Another one makes room while the disk is short. The caller of Sweeper.Run owns that goroutine.
+// Close stops the store's own goroutines, and waits for them.
 package storage

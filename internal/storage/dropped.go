@@ -70,7 +70,7 @@ func (s *Store) change(ctx context.Context, fn func(*update) error) error {
 	if err := s.Healthy(); err != nil {
 		return err
 	}
-	if err := s.guard.Check(diskguard.Nothing); err != nil {
+	if err := s.guard.Check(diskguard.NoUpkeep); err != nil {
 		return err
 	}
 	s.mu.RLock()

@@ -59,7 +59,7 @@ func candidatesAt(t *testing.T, s *Store, limit int, now time.Time) (found []str
 func TestCandidatesReadNothingUntilSomethingIsDue(t *testing.T) {
 	path, o := t.TempDir(), Options{Partitions: 2, Durability: OS}
 	s, d := openTest(t, path, o)
-	const keys = 100
+	const keys, stretch = 100, 2
 	now := time.Now().Add(time.Minute)
 	expect := func(when string, at time.Time, found, read int) {
 		t.Helper()
@@ -80,12 +80,12 @@ func TestCandidatesReadNothingUntilSomethingIsDue(t *testing.T) {
 	expect("after the expiry", now.Add(time.Hour), 1, keys+1)
 
 	gone := tombstone(t, s, numberedKey(3))
-	expect("a tombstone", now, 1, keys+1)
+	expect("a tombstone", now, 1, stretch)
 	enter(t, s, 1, 1, true, gone)
 	if _, err := s.Remove(t.Context(), 1, 1, []replica.Statement{gone}); err != nil {
 		t.Fatal(err)
 	}
-	expect("after its removal", now, 0, keys)
+	expect("after its removal", now, 0, stretch-1)
 	expect("once more", now, 0, 0)
 
 	long := peerObject(7, 1, "v")
@@ -93,7 +93,7 @@ func TestCandidatesReadNothingUntilSomethingIsDue(t *testing.T) {
 		long.Context = long.Context.With(vclock.Dot{Actor: vclock.Actor{Node: ring.NodeID{byte(20 + i)}}, Counter: 1})
 	}
 	mergeObject(t, s, numberedKey(3), long)
-	expect("a long context that is all needed", now, 0, keys+1)
+	expect("a long context that is all needed", now, 0, stretch)
 	expect("the same again", now, 0, 0)
 }
 

@@ -44,7 +44,7 @@ func (s *Store) EnterRounds(ctx context.Context, rounds map[int]uint64) error {
 		if err := s.Healthy(); err != nil {
 			return err
 		}
-		if err := s.guard.Check(diskguard.Nothing); err != nil {
+		if err := s.guard.Check(diskguard.NoUpkeep); err != nil {
 			return err
 		}
 		n, marks := 0, 0

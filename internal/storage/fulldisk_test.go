@@ -25,8 +25,6 @@ func TestFullDisk(t *testing.T) {
 			return free.Load(), 100 << 30, nil
 		}})
 		k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
-		dead := peerObject(9, 1, "")
-		dead.Siblings[0].Deleted = true
 		n := uint64(0)
 		writes := []struct {
 			name string
@@ -46,7 +44,13 @@ func TestFullDisk(t *testing.T) {
 				_, _, err := s.Mint(context.Background(), k, vclock.Write{Deleted: true, LastWriteWins: true}, nil)
 				return err
 			}},
-			{"tombstone", func() error { _, err := s.Merge(context.Background(), k, dead, replica.MergeOptions{}); return err }},
+			{"tombstone", func() error {
+				n++
+				dead := peerObject(9, n, "")
+				dead.Siblings[0].Deleted = true
+				_, err := s.Merge(context.Background(), k, dead, replica.MergeOptions{})
+				return err
+			}},
 		}
 		check := func(when string, allowed int) {
 			t.Helper()

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -21,6 +22,7 @@ const (
 	// scrubStretch is the number of bytes after which CheckJournal returns, at the end of a frame.
 	scrubStretch = 2 << 20
 	scrubBuffer  = 64 << 10
+	scrubFrame   = 12 << 20 // holds a batch that ends with a key at its default limit
 	// singleRead is the least number of bytes that reading one value counts for.
 	singleRead = 16 << 10
 )
@@ -50,7 +52,7 @@ func (s *Store) CheckJournal(ctx context.Context, from replica.JournalPlace) (re
 		return c, ctx.Err()
 	}
 	begin, end := max(from.Offset, segmentHeader), g.end.Load()
-	reached, err := g.checkFrames(begin, end)
+	reached, err := g.checkFrames(begin, end, s.sweeper.review)
 	c.Bytes = reached - begin
 	switch {
 	case errors.Is(err, os.ErrClosed): // the collector has taken the segment, and has verified what it moved
@@ -63,7 +65,8 @@ func (s *Store) CheckJournal(ctx context.Context, from replica.JournalPlace) (re
 }
 
 // checkFrames verifies about scrubStretch bytes of frames between two offsets. It returns the offset after the last intact one.
-func (g *segment) checkFrames(begin, end int64) (reached int64, err error) {
+// intact gets each such frame of up to scrubFrame bytes, with its offset.
+func (g *segment) checkFrames(begin, end int64, intact func(*segment, int64, []byte)) (reached int64, err error) {
 	var header [segmentHeader]byte
 	if _, err := g.file.ReadAt(header[:], 0); err != nil {
 		return begin, err
@@ -71,21 +74,25 @@ func (g *segment) checkFrames(begin, end int64) (reached int64, err error) {
 	salt := binary.BigEndian.Uint64(header[24:]) // with a damaged salt, no frame passes
 	r := bufio.NewReaderSize(io.NewSectionReader(g.file, begin, end-begin), scrubBuffer)
 	var turns turns
+	var frame bytes.Buffer
 	for reached = begin; reached < min(end, begin+scrubStretch); {
-		size, err := checkFrame(r, salt, &turns)
+		frame.Reset()
+		size, err := checkFrame(r, salt, &turns, &frame)
 		if errors.Is(err, errBadFrame) && size == 0 && reached >= segmentSize {
 			return end, nil // the zeros behind the last frame of a full segment
 		}
 		if err != nil {
 			return reached, err
 		}
+		intact(g, reached, frame.Bytes())
 		reached += int64(size)
 	}
 	return reached, nil
 }
 
 // checkFrame reads a frame, and returns the length that it claims. It computes frameSum piece by piece, since a frame may be very large.
-func checkFrame(r *bufio.Reader, salt uint64, turns *turns) (size int, err error) {
+// It copies a frame of up to scrubFrame bytes to kept.
+func checkFrame(r *bufio.Reader, salt uint64, turns *turns, kept *bytes.Buffer) (size int, err error) {
 	b, err := r.Peek(frameHeader)
 	if err != nil {
 		return 0, err
@@ -98,6 +105,9 @@ func checkFrame(r *bufio.Reader, salt uint64, turns *turns) (size int, err error
 	h.ResetWithSeed(salt)
 	h.Write(b[:16])
 	for left := size - frameHeader; ; left -= len(b) {
+		if size <= scrubFrame {
+			kept.Write(b)
+		}
 		_, _ = r.Discard(len(b)) // b is in the buffer
 		if left == 0 {
 			break

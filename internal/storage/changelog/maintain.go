@@ -47,7 +47,7 @@ func (s *Set) Run(stop <-chan struct{}) {
 	var tidied time.Time
 	for failed := false; ; {
 		begin := time.Now()
-		tidy := begin.Sub(tidied) >= maintainEvery
+		tidy := begin.Sub(tidied) >= maintainEvery || s.crowded()
 		more, err := s.Step(context.Background(), tidy) // it waits only for commits
 		select {
 		case <-stop:
@@ -183,13 +183,13 @@ func (s *Set) cutoff(h *head) int64 {
 	return now.Add(-h.Keep).UnixMilli()
 }
 
-// trim deletes some entries that are too old or below the horizon, and stores the head if that is far behind.
+// trim deletes some entries that are too old, lack room or are below the horizon, and stores the head if that is far behind.
 func (s *Set) trim(ctx context.Context, l *log) (more bool, err error) {
 	h := s.headOf(l)
 	if err := s.awaitSettled(ctx); err != nil { // so that the snapshot has all entries up to h.Last
 		return false, err
 	}
-	cutoff, now := s.cutoff(&h), s.now()
+	cutoff, now, excess := s.cutoff(&h), s.now(), s.excess(&h)
 	var gone []uint64
 	var size budget
 	var damaged *entry
@@ -198,14 +198,15 @@ func (s *Set) trim(ctx context.Context, l *log) (more bool, err error) {
 	err = s.deps.View(func(txn index.Txn) error {
 		return h.each(txn, h.Trimmed+1, func(e entry, bad error) bool {
 			// An entry from far in the future would keep all later ones for ever.
-			old := cutoff != 0 && (e.time < cutoff || e.time > now+h.Keep.Milliseconds()) && !h.mayRepeat(e.number)
+			old := cutoff != 0 && (e.time < cutoff || e.time > now+h.Keep.Milliseconds())
+			goes := (old || freed < excess) && !h.mayRepeat(e.number)
 			switch {
 			case e.number > h.Last:
 				return false
 			case bad != nil && e.number > h.Horizon:
 				damaged = &e
 				fallthrough
-			case size.spent() || e.number > h.Horizon && !old:
+			case size.spent() || e.number > h.Horizon && !goes:
 				first = e.number
 				return false
 			case e.number > h.Horizon:
@@ -221,6 +222,9 @@ func (s *Set) trim(ctx context.Context, l *log) (more bool, err error) {
 	}
 	if len(gone) == 0 && damaged != nil {
 		return true, s.passDamage(ctx, l, h.ID, damaged.number)
+	}
+	if len(gone) > 0 && excess > 0 {
+		s.warnOfRoom(l)
 	}
 	if h.Trimmed = max(h.Trimmed+1, first) - 1; first > h.Last && h.Last == s.headOf(l).Last {
 		freed = h.Bytes // the count may have drifted

@@ -40,6 +40,8 @@ type Deps struct {
 	HadRecords func(bucket string) bool
 	// Full reports whether the disk is too full for clients' writes.
 	Full func() bool
+	// Room returns how many bytes all logs may take together.
+	Room func() int64
 	// Logged is told of each new entry, and with an empty key of any other change of a log. It must not block.
 	Logged func(bucket, key string)
 
@@ -74,9 +76,10 @@ type Set struct {
 type log struct {
 	bucket string
 	head
-	unsaved bool   // the head has a change that must be durable before a scan answers
-	saved   uint64 // Last, as the head on the disk has it
-	giving  uint64 // the last number that Commit.Write has given
+	unsaved bool      // the head has a change that must be durable before a scan answers
+	saved   uint64    // Last, as the head on the disk has it
+	warned  time.Time // when a trim for room was last logged; Set.maintenance guards it
+	giving  uint64    // the last number that Commit.Write has given
 }
 
 // longestKeep applies to a log whose head was unreadable, until the node names its buckets.

@@ -31,8 +31,8 @@ var (
 	ErrMinFree = errors.New("min-free is too large for the disk")
 )
 
-// Level counts the marks that the free space is below. The marks are MinFree, a half and a quarter of it. So the node still takes
-// writes that free space or repair replicas after it has begun to refuse clients.
+// Level counts the marks that the free space is below. So the node still takes writes that free space or repair replicas after it has
+// begun to refuse clients.
 type Level int32
 
 // Each level also refuses what the levels before it refuse.
@@ -40,7 +40,9 @@ const (
 	Free      Level = iota
 	NoClient        // refuses writes of clients
 	NoReplica       // refuses writes of other replicas, and hints
-	Nothing         // refuses deletes
+	NoDelete        // refuses deletes that free little
+	NoUpkeep        // refuses all deletes, reaping, and the renewal of locks
+	Nothing         // refuses the collection of the journal
 )
 
 // Options configure a Guard.
@@ -49,8 +51,9 @@ type Options struct {
 	MinFree     uint64                                            // bytes; 0: chosen by the size of the disk
 	ObjectBytes uint64                                            // size of the largest object
 	Statfs      func(path string) (free, total uint64, err error) // Space, except in tests
-	Reserve     func() uint64                                     // bytes that the index may still write by itself. Every mark is above this
 	Logger      *slog.Logger
+	// Reserve returns the bytes that the index may still write by itself, and those that deleting all keys would add.
+	Reserve func() (index, tombstones uint64)
 }
 
 // Guard tracks the free space of one disk. Admitted bytes count as used before they reach the disk. It is safe for concurrent use.
@@ -64,6 +67,7 @@ type Guard struct {
 	total    atomic.Uint64
 	minFree  atomic.Uint64
 	reserve  atomic.Uint64
+	growth   atomic.Uint64 // the reserve for tombstones
 	level    atomic.Int32
 	inFlight atomic.Int64 // bytes admitted and not yet released
 	written  atomic.Int64 // bytes written since the last measurement
@@ -156,13 +160,13 @@ func (g *Guard) Admit(level Level, n int64) error {
 	return nil
 }
 
-// Fits returns ErrFull if writing n bytes could reach a level. Unlike Admit, it counts nothing as used.
+// Fits returns ErrFull if moving n bytes could reach a level. Unlike Admit, it counts nothing as used.
 func (g *Guard) Fits(level Level, n int64) error {
 	if g.opt.Path == "" {
 		return nil
 	}
 	g.Measure()
-	if free, need := g.Available(), int64(g.Mark(level))+WriteCopies*n; free < need {
+	if free, need := g.Available(), int64(g.Mark(level))+n; free < need {
 		return tooFull(free, need)
 	}
 	return nil
@@ -190,12 +194,6 @@ func (g *Guard) Available() int64 {
 	return free - WriteCopies*(g.inFlight.Load()+g.written.Load())
 }
 
-// Mark returns the free space below which a level is reached.
-func (g *Guard) Mark(level Level) uint64 {
-	shift := level - 1
-	return max(g.minFree.Load()>>shift, g.reserve.Load()+g.floor>>shift)
-}
-
 // refresh measures if a measurement is due and none is running.
 func (g *Guard) refresh() {
 	if g.opt.Path != "" && int64(time.Since(g.begin)) >= g.next.Load() && g.mu.TryLock() {
@@ -214,7 +212,7 @@ func (g *Guard) Measure() {
 func (g *Guard) measureLocked() {
 	g.next.Store(int64(time.Since(g.begin) + measureEvery))
 	written := g.written.Load() // read before Statfs, which then includes all of it
-	reserve := g.opt.Reserve()
+	reserve, growth := g.opt.Reserve()
 	free, total, err := g.opt.Statfs(g.opt.Path)
 	if err != nil {
 		g.opt.Logger.Warn("cannot measure the free space of the disk, so the node may fill it; check the data directory",
@@ -229,6 +227,7 @@ func (g *Guard) measureLocked() {
 	g.total.Store(total)
 	g.minFree.Store(max(minFree, g.floor))
 	g.reserve.Store(reserve)
+	g.growth.Store(growth)
 	g.written.Add(-written)
 	old := g.Level()
 	level := g.levelNow(old)
@@ -240,21 +239,6 @@ func (g *Guard) measureLocked() {
 	case level < old:
 		g.opt.Logger.Info("the disk has more room again", attrs...)
 	}
-}
-
-// levelNow counts the marks that the available space is below. A mark once passed counts until a tenth more is free.
-func (g *Guard) levelNow(old Level) Level {
-	level, available := Free, g.Available()
-	for l := NoClient; l <= Nothing; l++ {
-		mark := int64(g.Mark(l))
-		if old >= l {
-			mark += int64(g.minFree.Load()>>(l-1)) / 10
-		}
-		if available < mark {
-			level = l
-		}
-	}
-	return level
 }
 
 // IsFull reports whether the disk has reached the level. It measures if a measurement is due.

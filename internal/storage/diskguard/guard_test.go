@@ -9,10 +9,10 @@ func TestGuardLevel(t *testing.T) {
 		want Level
 	}{
 		{1000, 0, Free}, {999, 0, NoClient}, {500, 0, NoClient}, {499, 0, NoReplica},
-		{250, 0, NoReplica}, {249, 0, Nothing}, {0, 0, Nothing},
+		{250, 0, NoReplica}, {249, 0, NoDelete}, {0, 0, NoDelete},
 		{1099, NoClient, NoClient}, {1100, NoClient, Free},
 		{549, NoReplica, NoReplica}, {550, NoReplica, NoClient}, {1050, NoReplica, NoClient},
-		{274, Nothing, Nothing}, {275, Nothing, NoReplica}, {1100, Nothing, Free},
+		{274, NoDelete, NoDelete}, {275, NoDelete, NoReplica}, {1100, NoDelete, Free},
 	} {
 		g := &Guard{}
 		g.minFree.Store(1000)
@@ -24,11 +24,27 @@ func TestGuardLevel(t *testing.T) {
 }
 
 func TestMarksOfFreeSpace(t *testing.T) {
-	g := &Guard{floor: 400}
-	g.minFree.Store(1000)
-	g.reserve.Store(300)
-	if a, b, c := g.Mark(NoClient), g.Mark(NoReplica), g.Mark(Nothing); a != 1000 || b != 500 || c != 400 {
-		t.Errorf("marks %d, %d, %d", a, b, c)
+	for _, c := range []struct {
+		total, reserve, growth uint64 // MiB, as the marks
+		want                   [5]uint64
+	}{
+		{100 << 10, 600, 0, [5]uint64{5120, 2560, 1280, 668, 604}},
+		{100 << 10, 600, 9000, [5]uint64{5120, 4160, 1280, 668, 604}},
+		{256, 0, 0, [5]uint64{64, 32, 20, 8, 4}},
+		{256, 50, 20, [5]uint64{118, 94, 70, 58, 54}},
+	} {
+		g, err := New(Options{
+			Path: "disk", ObjectBytes: 8 << 20, Statfs: func(string) (uint64, uint64, error) { return c.total << 20, c.total << 20, nil },
+			Reserve: func() (uint64, uint64) { return c.reserve << 20, c.growth << 20 },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for l := NoClient; l <= Nothing; l++ {
+			if got := g.Mark(l) >> 20; got != c.want[l-1] {
+				t.Errorf("%+v: level %d begins at %d MiB", c, l, got)
+			}
+		}
 	}
 }
 
