@@ -17,6 +17,7 @@ import (
 const (
 	dropPage    = 2000 // keys that are listed at once
 	dropWorkers = 64
+	roomPause   = 250 * time.Millisecond // between two tries of a delete that found no room
 )
 
 // dropQuery are the parameters of the listing and the deletes of a drop, whatever the bucket's r and w are. A drop finds the keys of
@@ -132,7 +133,7 @@ func (a *api) dropPage(r *http.Request, l kv.Listing, q web.Query) (kv.Page, *we
 			break
 		}
 		group.Go(func() error {
-			if problems[i] = a.operate(r, &operation{op: "delete", bucket: l.Bucket, key: key}, q).Problem; problems[i] != nil {
+			if problems[i] = a.deleteAwaitingRoom(ctx, r, l.Bucket, key, q); problems[i] != nil {
 				return context.Canceled // begin no further delete
 			}
 			return nil
@@ -146,4 +147,20 @@ func (a *api) dropPage(r *http.Request, l kv.Listing, q web.Query) (kv.Page, *we
 		}
 	}
 	return page, nil
+}
+
+// deleteAwaitingRoom deletes one key. While the disks refuse, it tries again until ctx ends: the nodes need a moment to free the room
+// of the keys before it.
+func (a *api) deleteAwaitingRoom(ctx context.Context, r *http.Request, bucket, key string, q web.Query) *web.Problem {
+	for {
+		p := a.operate(r, &operation{op: "delete", bucket: bucket, key: key}, q).Problem
+		if p == nil || p.Status != http.StatusInsufficientStorage {
+			return p
+		}
+		select {
+		case <-ctx.Done():
+			return p
+		case <-time.After(roomPause):
+		}
+	}
 }

@@ -169,10 +169,12 @@ func (c *bucketRm) Run(ctx context.Context, s *streams) error {
 		}
 	}
 	var done atomic.Int64
-	_, end := showProgress(s.err, func() position {
+	notes, end := showProgress(s.err, func() position {
 		return position{done.Load(), total, fmt.Sprintf("%d of %d keys", done.Load(), total)}
 	})
-	deleted, err := b.Drop(ctx, client.Drop{KeepProperties: c.KeepProperties, Progress: done.Store})
+	deleted, err := deleteAwaitingRoom(ctx, notes, func(before int64) (int64, error) {
+		return b.Drop(ctx, client.Drop{KeepProperties: c.KeepProperties, Progress: func(n int64) { done.Store(before + n) }})
+	})
 	end()
 	fmt.Fprintf(s.out, "%s deleted\n", counted(deleted, "key"))
 	switch p, refused := errors.AsType[*client.Problem](err); {

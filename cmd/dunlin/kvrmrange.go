@@ -42,7 +42,7 @@ func (c *kvRmRange) Run(ctx context.Context, s *streams) error {
 		return err
 	}
 	defer cluster.Close()
-	deleted, err := cluster.Bucket(c.Bucket).DeleteRange(ctx, opt)
+	deleted, err := deleteAwaitingRoom(ctx, s.err, func(int64) (int64, error) { return cluster.Bucket(c.Bucket).DeleteRange(ctx, opt) })
 	if err == nil || deleted > 0 {
 		fmt.Fprintf(s.out, "%s deleted\n", counted(deleted, "key"))
 	}
