@@ -100,22 +100,26 @@ func (w *world) holdsNone(keys [][2]string) error {
 
 // sumIs returns an error unless a gauge of all nodes adds up to want.
 func (w *world) sumIs(gauge string, want float64) error {
-	sum := 0.0
-	for _, m := range w.members {
+	sum, err := w.sumOf(gauge, w.members)
+	if err == nil && sum != want {
+		return fmt.Errorf("%s adds up to %v, want %v", gauge, sum, want)
+	}
+	return err
+}
+
+func (w *world) sumOf(gauge string, members []*member) (sum float64, err error) {
+	for _, m := range members {
 		metrics, err := get(w.observer, m.url()+"/metrics")
 		if err != nil {
-			return err
+			return 0, err
 		}
 		_, rest, _ := strings.Cut(metrics, "\n"+gauge+" ")
 		text, _, _ := strings.Cut(rest, "\n")
 		value, err := strconv.ParseFloat(text, 64)
 		if err != nil {
-			return fmt.Errorf("%s of %s: %w", gauge, m.name, err)
+			return 0, fmt.Errorf("%s of %s: %w", gauge, m.name, err)
 		}
 		sum += value
 	}
-	if sum != want {
-		return fmt.Errorf("%s adds up to %v, want %v", gauge, sum, want)
-	}
-	return nil
+	return sum, nil
 }
