@@ -50,13 +50,15 @@ type settings struct {
 	Flood       time.Duration `json:"flood_ns,omitempty"`
 	asked       string        // section of the mode; "": of none
 	series      []string      // of growth; empty: all
-	plot        string        // of growth and capacity
+	plot        string        // of growth, capacity and soak
 	steps       []int         // of capacity
 	Memory      uint          `json:"memory_mib,omitempty"` // of capacity
 	pgo         string        // of profile
 	Overwrites  int64         `json:"overwrites,omitempty"` // of worn
 	Members     int           `json:"members,omitempty"`
-	Cut         time.Duration `json:"cut_ns,omitempty"` // of regions
+	Cut         time.Duration `json:"cut_ns,omitempty"`      // of regions
+	Duration    time.Duration `json:"duration_ns,omitempty"` // of soak
+	Cache       string        `json:"cache,omitempty"`       // of soak
 }
 
 // inRounds says how many rounds there are.
@@ -102,13 +104,15 @@ func parse(args []string, w io.Writer) (settings, error) {
 	f.StringVar(&s.data, "data", "", "directory for the servers' data; default: a temporary one, removed in the end")
 	f.StringVar(&s.out, "out", "", "write all measurements to this file as JSON")
 	f.StringVar(&s.write, "write", "", "put the tables between the marks of this Markdown file")
-	f.StringVar(&s.from, "from", "", "measure nothing, take the measurements of this file (--out), of servers, --growth or --capacity")
+	f.StringVar(&s.from, "from", "", "measure nothing, take the measurements of this file (--out), of servers, --growth, --capacity or --soak")
 	f.StringVar(&s.pgo, "pgo", "", "write the samples of --profile to this file, for the compiler")
 	s.growthFlags(f)
 	s.capacityFlags(f)
 	f.DurationVar(&s.Flood, "flood", time.Minute, "how long --overload asks for too much")
 	f.Int64Var(&s.Overwrites, "overwrites", 1_000_000, "how many, for --worn")
 	f.DurationVar(&s.Cut, "cut", time.Minute, "how long --regions cuts a region off")
+	f.DurationVar(&s.Duration, "duration", 80*time.Minute, "how long --soak runs")
+	f.StringVar(&s.Cache, "cache", "64MiB", "the --cache of each node, for --soak")
 	asked := make([]*bool, len(modes))
 	for i, m := range modes {
 		if m.section == "members" {
@@ -133,7 +137,7 @@ func parse(args []string, w io.Writer) (settings, error) {
 		}
 	}
 	usualKeys := map[string]int{
-		"growth": growthKeys, "regions": missedWrites, "members": membersKeys, "ranges": rangeKeys, "filling": fillingKeys,
+		"growth": growthKeys, "regions": missedWrites, "members": membersKeys, "ranges": rangeKeys, "filling": fillingKeys, "soak": soakKeys,
 	}
 	if keys := usualKeys[s.asked]; keys > 0 && !given(f, "keys") {
 		s.Keys = keys
@@ -147,7 +151,10 @@ func parse(args []string, w io.Writer) (settings, error) {
 	if s.asked == "capacity" && !given(f, "value") {
 		s.Value = batchValue
 	}
-	plots := s.asked == "growth" || s.asked == "capacity"
+	if s.asked == "soak" {
+		s.soakDefaults(f)
+	}
+	plots := s.asked == "growth" || s.asked == "capacity" || s.asked == "soak"
 	switch {
 	case f.NArg() > 0:
 		return s, fmt.Errorf("unexpected argument %q", f.Arg(0))
@@ -155,10 +162,12 @@ func parse(args []string, w io.Writer) (settings, error) {
 		return s, fmt.Errorf("--members: %d is less than %d", s.Members, replicas)
 	case s.Cut < time.Second:
 		return s, fmt.Errorf("--cut: %v is less than a second", s.Cut)
+	case s.Duration < time.Second:
+		return s, fmt.Errorf("--duration: %v is less than a second", s.Duration)
 	case s.Rounds < 1:
 		return s, fmt.Errorf("--rounds: %d is less than 1", s.Rounds)
 	case several || s.asked != "" && (s.Rate <= 0 || s.only != "" || s.from != "" && !plots):
-		return s, errors.New("--healing, --rolling, --filling, --join, --profile, --growth, --frozen, --overload, --worn, --staleness, --counters, --feed, --strong, --batches, --ranges, --regions, --members, --capacity: need a --rate, and are not for each other, --servers or (but --growth and --capacity) --from")
+		return s, errors.New("--healing, --rolling, --filling, --join, --profile, --growth, --frozen, --overload, --worn, --staleness, --counters, --feed, --strong, --batches, --ranges, --regions, --members, --capacity, --soak: need a --rate, and are not for each other, --servers or (but --growth, --capacity and --soak) --from")
 	case s.Flood < time.Second:
 		return s, fmt.Errorf("--flood: %v is less than a second", s.Flood)
 	case s.Window < time.Second:
@@ -168,7 +177,7 @@ func parse(args []string, w io.Writer) (settings, error) {
 	case s.pgo != "" && s.asked != "profile":
 		return s, errors.New("--pgo: is for --profile")
 	case s.plot != "" && !plots:
-		return s, errors.New("--plot: is for --growth and --capacity")
+		return s, errors.New("--plot: is for --growth, --capacity and --soak")
 	}
 	return s, nil
 }
@@ -241,6 +250,7 @@ var modes = []mode{
 	{"profile", "where the CPU of Dunlin's operations goes", alone(measureProfiles)},
 	{"growth", "how the cost of an operation grows with keys and others, by default up to 2,000,000 keys", growthOf},
 	{"capacity", "what one node of Dunlin costs as its keys grow; needs Linux", capacityOf},
+	{"soak", "disk and memory of a session store over time, by default at 150 writes a second", soakOf},
 	{"frozen", "what clients of two nodes of Dunlin feel while the third stands still", alone(measureFrozen)},
 	{"overload", "what happens when clients want twice what Dunlin can do", alone(measureOverload)},
 	{"worn", "what clients of Dunlin feel after many overwrites and a restart", alone(measureWorn)},
