@@ -31,6 +31,7 @@ var floors = map[string]int{
 	"internal/version":          0,
 	"internal/events":           0,
 	"internal/vitals":           0,
+	"internal/budget":           0,
 	"internal/freeze":           0,
 	"internal/logqueue":         0,
 	"internal/ailment":          0, // faults that tests and the laboratory put into a node

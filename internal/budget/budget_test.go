@@ -1,0 +1,119 @@
+package budget
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const mib = 1 << 20
+
+func holding(b *Budget, client *Client, n int) *Claim {
+	c := b.Claim(client)
+	c.Set(n)
+	return &c
+}
+
+// asking starts a Wait. The function that it returns reports whether the claim has its bytes.
+func asking(ctx context.Context, b *Budget, n int) (granted func() bool) {
+	done := make(chan struct{}, 1)
+	go func() {
+		if holding(b, nil, 0).Wait(ctx, n) == nil {
+			done <- struct{}{}
+		}
+	}()
+	synctest.Wait()
+	return func() bool {
+		synctest.Wait()
+		return len(done) > 0
+	}
+}
+
+func TestLargeClaimsKeepTheirOrderAndSmallOnesPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(16 * mib)
+		held := holding(b, nil, 10*mib)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		first, second, huge := asking(ctx, b, 6*mib), asking(t.Context(), b, mib), asking(t.Context(), b, 100*mib)
+		if first() || second() || holding(b, nil, 0).TrySpare(mib) {
+			t.Fatal("a claim has passed one that waits")
+		}
+		for i := range 5 {
+			if got := holding(b, nil, 0).Try(small); got != (i < 4) {
+				t.Errorf("small claim %d: %t", i, got)
+			}
+		}
+		if !holding(b, nil, 0).Try(Tiny) {
+			t.Error("a tiny claim must wait")
+		}
+		if cancel(); !second() || huge() {
+			t.Errorf("after the first has left: %+v", b.Stats())
+		}
+		if held.Release(); !huge() {
+			t.Error("a claim beyond the limit is not granted")
+		}
+	})
+}
+
+func TestSpareBytesLeaveHalf(t *testing.T) {
+	if c := holding(New(16*mib), nil, 0); !c.TrySpare(8*mib) || c.TrySpare(9*mib) || !c.Try(9*mib) {
+		t.Errorf("the claim holds %d bytes", c.Bytes())
+	}
+}
+
+// The holders fill the budget, and then each of them needs more.
+func TestHoldersThatNeedMoreGoOnOneByOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(16 * mib)
+		var all sync.WaitGroup
+		for range 100 {
+			all.Go(func() {
+				c := b.Claim(nil)
+				defer c.Release()
+				_ = c.Wait(t.Context(), mib)
+				time.Sleep(time.Second)
+				for _, n := range []int{4 * mib, 6 * mib} {
+					ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+					if err := c.Extend(ctx, n); err != nil || b.Stats().Used > (14+6)*mib {
+						t.Errorf("%v: %+v", err, b.Stats())
+					}
+					cancel()
+					time.Sleep(time.Second)
+				}
+			})
+		}
+		if all.Wait(); b.Stats().Used != 0 {
+			t.Errorf("%+v", b.Stats())
+		}
+	})
+}
+
+type idleConn struct{}
+
+func (idleConn) Abort() {}
+
+func TestOnlyTheLongestStallIsClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(16 * mib)
+		stall := func(holds, moved int) *Client {
+			c := &Client{Conn: idleConn{}}
+			holding(b, c, holds)
+			c.Begin()
+			c.End(moved)
+			c.Begin()
+			time.Sleep(sweepEvery)
+			return c
+		}
+		tiny, bursty, longest, later := stall(Tiny, 0), stall(4*mib, mib), stall(4*mib, 0), stall(4*mib, 0)
+		asking(t.Context(), b, 4*mib)
+		if time.Sleep(Patience / 2); b.Stats().Closed != 0 {
+			t.Error("a short pause counts as a stall")
+		}
+		if time.Sleep(time.Minute); !longest.Closed() || b.Stats().Closed != 1 {
+			t.Errorf("closed: %t %t %t %t", tiny.Closed(), bursty.Closed(), longest.Closed(), later.Closed())
+		}
+	})
+}

@@ -1,0 +1,123 @@
+package budget
+
+import (
+	"cmp"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// Patience is how long a client may move no bytes before it counts as stalled.
+	Patience = 2 * time.Second
+	// Buffers make a slow client move its bytes in bursts. So a client earns one more second for each creditBytes that it has moved,
+	// and can save up to maxCredit.
+	creditBytes = 256 << 10
+	maxCredit   = 10 * time.Second
+	// sweepEvery is how often the budget looks for stalled clients while claims wait.
+	sweepEvery = 100 * time.Millisecond
+)
+
+// origin makes the monotonic clock a number.
+var origin = time.Now()
+
+// Conn is the way to a client.
+type Conn interface {
+	// Abort makes the transfer fail. The budget calls it only while a claim of the client holds bytes, perhaps several times. It
+	// must neither block nor use the budget.
+	Abort()
+}
+
+// Client is the other end of an upload or of an answer. One goroutine at a time may call Begin and End.
+type Client struct {
+	Conn Conn
+
+	credit time.Duration
+	due    atomic.Int64 // since origin: when the present transfer has used up the credit
+	busy   atomic.Bool
+	closed atomic.Bool
+}
+
+// Begin notes that the node begins to wait for the client.
+func (c *Client) Begin() {
+	c.due.Store(int64(time.Since(origin) + c.credit))
+	c.busy.Store(true)
+}
+
+// End notes that the wait is over, and that the client has moved n bytes.
+func (c *Client) End(n int) {
+	c.busy.Store(false)
+	left := max(0, time.Duration(c.due.Load())-time.Since(origin))
+	c.credit = min(left+time.Duration(n)*time.Second/creditBytes, maxCredit)
+}
+
+// Closed reports whether the budget has closed the client. It is safe for concurrent use.
+func (c *Client) Closed() bool { return c.closed.Load() }
+
+// overdue returns for how long the node has waited for the client beyond its credit.
+func (c *Client) overdue() time.Duration {
+	if c == nil || !c.busy.Load() {
+		return 0
+	}
+	return time.Since(origin) - time.Duration(c.due.Load())
+}
+
+// SetClient names the client on which the release of the claim depends from now on.
+func (c *Claim) SetClient(client *Client) {
+	if c.client == client {
+		return
+	}
+	c.budget.mu.Lock()
+	defer c.budget.mu.Unlock()
+	c.client = client
+}
+
+func (b *Budget) scheduleSweep() {
+	if b.sweep == nil {
+		b.sweep = time.AfterFunc(sweepEvery, b.closeStalled)
+	}
+}
+
+// closeStalled closes the clients that have stalled longest, until their bytes cover what the waiting claims lack.
+func (b *Budget) closeStalled() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.sweep = nil; len(b.queue) == 0 {
+		return
+	}
+	b.scheduleSweep()
+	lacking := b.used - min(b.usedSmall, b.reserve) - (b.limit - b.reserve)
+	for _, w := range b.queue {
+		lacking += min(w.n, b.limit/2) - w.claim.n
+	}
+	for _, s := range b.stalled() {
+		if !s.client.closed.Swap(true) {
+			b.closed++
+		}
+		s.client.Conn.Abort()
+		if lacking -= s.bytes; lacking <= 0 {
+			return
+		}
+	}
+}
+
+type stall struct {
+	client  *Client
+	overdue time.Duration
+	bytes   int
+}
+
+// stalled returns the stalled clients that hold more than Tiny, the longest stall first.
+func (b *Budget) stalled() (stalls []stall) {
+	held := map[*Client]int{}
+	for c := range b.holders {
+		held[c.client] += c.n
+	}
+	for client, bytes := range held {
+		if overdue := client.overdue(); overdue >= Patience && bytes > Tiny {
+			stalls = append(stalls, stall{client, overdue, bytes})
+		}
+	}
+	slices.SortFunc(stalls, func(x, y stall) int { return cmp.Compare(y.overdue, x.overdue) })
+	return stalls
+}
