@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/budget"
 	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
@@ -26,6 +27,10 @@ type Coordinator struct {
 	receipts crdt.Memory // of the typed writes that this node has applied
 	samples  samples
 	owners   owners
+	sizes    *sizes
+
+	// A listing's read may wait for a peer's, so the two have separate budgets.
+	forPeers, forListings *budget.Budget
 
 	closing context.Context // ends background work
 	stop    context.CancelFunc
@@ -39,6 +44,7 @@ func New(d Deps, o Options) (*Coordinator, error) {
 	}
 	c := &Coordinator{deps: d, opt: o.withDefaults(), log: d.Log, now: d.Now}
 	c.samples.began = time.Now()
+	c.sizes, c.forPeers, c.forListings = newSizes(c.opt.Memory), budget.New(c.opt.Memory/4), budget.New(c.opt.Memory/8)
 	if c.log == nil {
 		c.log = slog.New(slog.DiscardHandler)
 	}

@@ -173,6 +173,11 @@ func (c *Coordinator) judge(ctx context.Context, found []listed, req ListRequest
 			continue
 		}
 		g.Go(func() error {
+			release, err := c.reserveRead(gctx, c.forListings, req.Bucket, l.key)
+			if err != nil {
+				return &peer.QuorumError{Cause: peer.CauseOfEnd(gctx), Reason: "the time was over before the node had memory to read a listed key"}
+			}
+			defer release()
 			got, err := c.Get(gctx, GetRequest{Bucket: req.Bucket, Key: l.key, R: r, PR: need.R, ofListing: true})
 			if q, ok := errors.AsType[*peer.QuorumError](err); ok && q.Damaged {
 				live[i] = true // as a read of it says
