@@ -82,6 +82,7 @@ type Request struct {
 	Cursor         string        // of the previous page, or Now; "": all keys come first
 	Limit          int           // of the events; at least 1
 	Timeout        time.Duration // for the work on one page
+	Room           *kv.Room      // the page ends early when this is short
 }
 
 // Event is the state of a key. If it has neither a value nor Damage, the key is deleted.
@@ -109,3 +110,11 @@ type Page struct {
 
 // News reports whether the page ends a follower's wait.
 func (p Page) News() bool { return len(p.Events) > 0 || p.More || p.prompt }
+
+// Bytes returns the memory that the events take.
+func (p Page) Bytes() (n int) {
+	for i := range p.Events {
+		n += kv.EntryBytes(p.Events[i].Key, &p.Events[i].Result)
+	}
+	return n
+}

@@ -11,9 +11,6 @@ import (
 	"github.com/dunlindb/dunlin/internal/replica"
 )
 
-// readers is how many keys of a page are read at once.
-const readers = 16
-
 // pager makes one page.
 type pager struct {
 	*Service
@@ -35,6 +32,7 @@ func (s *Service) next(ctx context.Context, req Request, watch bool) (_ Page, er
 	if err := r.open(); err != nil {
 		return Page{}, err
 	}
+	r.Limit = r.Room.Limit(r.Limit)
 	r.page.prompt = r.cursor == nil || r.cursor.stage != following
 	if r.cursor == nil {
 		err = r.begin(ctx)
@@ -189,10 +187,21 @@ func chooseKeys(scans []scan, limit int) (keys []string) {
 // readKeys returns the events of the first keys, until a read fails or the values fill a page. It fails only if the first read does.
 func (r *pager) readKeys(ctx context.Context, keys []string) (events []Event, err error) {
 	room := kv.MaxPageValues
-	for chunk := range slices.Chunk(keys, readers) {
-		got, errs := make([]Event, len(chunk)), make([]error, len(chunk))
-		kv.ForEachKey(chunk, func(i int, key string) { got[i], errs[i] = r.readKey(ctx, key) })
-		for i, e := range got {
+	r.Room.AddKeys(keys)
+	for len(events) < len(keys) {
+		results, errs := r.Room.ReadNext(r.target, keys[len(events):], func(key string) (kv.Result, error) {
+			read := kv.Read{Target: r.target, ReadOptions: r.read}
+			read.Key = key
+			return r.deps.Keys.Read(ctx, read)
+		})
+		if len(results) == 0 {
+			break
+		}
+		for i, res := range results {
+			e := Event{Key: keys[len(events)], Result: res}
+			if q, ok := errors.AsType[*peer.QuorumError](errs[i]); ok && q.Damaged { // rule 17
+				e.Damage, errs[i] = errs[i], nil
+			}
 			if errs[i] != nil && len(events) == 0 {
 				return nil, errs[i]
 			}
@@ -208,14 +217,4 @@ func (r *pager) readKeys(ctx context.Context, keys []string) (events []Event, er
 		}
 	}
 	return events, nil
-}
-
-func (r *pager) readKey(ctx context.Context, key string) (Event, error) {
-	read := kv.Read{Target: r.target, ReadOptions: r.read}
-	read.Key = key
-	res, err := r.deps.Keys.Read(ctx, read)
-	if q, ok := errors.AsType[*peer.QuorumError](err); ok && q.Damaged { // rule 17
-		return Event{Key: key, Damage: err}, nil
-	}
-	return Event{Key: key, Result: res}, err
 }

@@ -44,3 +44,6 @@ func (r *Repeats) remember(key, state uint64) {
 	}
 	r.recent[key] = state
 }
+
+// Bytes returns about how much memory r holds.
+func (r *Repeats) Bytes() int { return 32 * (len(r.recent) + len(r.older)) }

@@ -17,13 +17,20 @@ func (*outcome) Expiry() int64 { return 0 }
 
 // Wait returns the first page that is News. If ctx ends or the node stops before, it returns a page without events. The request must have
 // the cursor of a page. Followers with equal requests share their scans and reads. Errors are those of Page, and watch.ErrFull.
+//
+// A shared page is made in a Room of its own, so the caller must claim Page.Bytes afterwards.
 func (s *Service) Wait(ctx context.Context, req Request) (Page, error) {
+	room := req.Room
+	req.Room = nil // or no two requests would be equal
 	shared := req
 	state, err := s.deps.Watch.Wait(ctx, watch.Request{
 		Key: watch.Key{Bucket: req.Bucket}, Variant: req,
 		Read: func(ctx context.Context) watch.State {
 			ctx, cancel := context.WithTimeout(ctx, req.Timeout)
 			defer cancel()
+			var release func()
+			shared.Room, release = room.Another()
+			defer release()
 			page, err := s.next(ctx, shared, true)
 			if err == nil && !page.News() { // a follower that has come during this attempt does not get its page
 				shared.Cursor = page.Cursor

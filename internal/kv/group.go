@@ -17,6 +17,9 @@ type Groups interface {
 // MaxGroup is the most requests that a group may have.
 const MaxGroup = coordinator.MaxGroup
 
+// MaxGroupedValues bounds the bytes of one result of ReadGroup.
+const MaxGroupedValues = coordinator.MaxGroupedObject
+
 // ErrAlone is the result of a request that its group has not done. Nothing was stored. The caller repeats the request by Read or Write.
 var ErrAlone = errors.New("the request must go alone")
 

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"slices"
 
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/ring"
@@ -31,8 +32,29 @@ type Result struct {
 	Coordinator ring.NodeID
 	// Repeated: an earlier attempt with the same Idempotency-Key had been applied.
 	Repeated bool
+	// Bytes is the size of the values that the result keeps in memory, also of those that it does not show.
+	Bytes int
 	// Seen is what the request's session learns, if the request has one.
 	Seen session.Answer
+}
+
+// WithoutValues returns a result that keeps no value in memory. It still answers conditions, and informs a session.
+func (r Result) WithoutValues() Result {
+	for _, siblings := range []*[]vclock.Sibling{&r.Live, &r.Deleted, &r.Twins, &r.Seen.Object.Siblings} {
+		*siblings = slices.Clone(*siblings)
+		for i := range *siblings {
+			(*siblings)[i].Value = nil
+		}
+	}
+	// A decoded vector may share its allocation with a sibling.
+	r.Context.Vector, r.Seen.Object.Context = slices.Clone(r.Context.Vector), slices.Clone(r.Seen.Object.Context)
+	r.Bytes = 0
+	return r
+}
+
+// bytesOf returns Result.Bytes for a view of the object o. The JSON of a typed value may be larger than its stored form.
+func bytesOf(v View, o vclock.Object) int {
+	return max(o.Bytes(), vclock.Object{Siblings: v.Live}.Bytes())
 }
 
 // versionOf hashes the dots of an answer. A dot never names two values.

@@ -152,7 +152,7 @@ func (s *Versions) numbers() (*register.Versions, error) {
 }
 
 func resultOf(res strong.Result) Result {
-	out := Result{Acks: res.Acks, N: res.N, Coordinator: res.Coordinator, Repeated: res.Repeated}
+	out := Result{Acks: res.Acks, N: res.N, Coordinator: res.Coordinator, Repeated: res.Repeated, Bytes: len(res.Value)}
 	if res.Found {
 		out.Version, out.Fence = strconv.FormatUint(res.Version, 10), res.Fence
 		out.Live = []vclock.Sibling{{Value: res.Value, ContentType: res.ContentType, Expiry: res.Expiry, Stamp: vclock.StampAt(res.Modified)}}
