@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"encoding/base64"
@@ -170,17 +171,15 @@ func (s shown) write(w http.ResponseWriter, r *http.Request, status int) {
 	switch f {
 	case asObject:
 		h.Set("Content-Type", objectType)
-		web.Send(w, status, web.JSONLine(s.object()))
+		documentOf(s.object()).send(w, status)
 	case asJSON:
 		h.Set("Content-Type", "application/json")
-		web.Send(w, http.StatusMultipleChoices, web.JSONLine(struct {
-			Context  string        `json:"context"`
-			Siblings []siblingJSON `json:"siblings"`
-		}{s.Token, s.siblingsJSON()}))
+		documentOf(&choicesJSON{s.Token, s.siblingsJSON()}).send(w, http.StatusMultipleChoices)
 	default:
 		boundary := s.boundary()
 		h.Set("Content-Type", "multipart/mixed; boundary="+boundary)
-		web.Send(w, http.StatusMultipleChoices, s.multipart(boundary))
+		parts := func(out *bufio.Writer) { s.writeParts(out, boundary) }
+		sendWritten(w, http.StatusMultipleChoices, lengthOf(parts), parts)
 	}
 }
 
@@ -221,9 +220,9 @@ func (s shown) boundary() string {
 	return boundary
 }
 
-func (s shown) multipart(boundary string) []byte {
-	var buf bytes.Buffer
-	m := multipart.NewWriter(&buf)
+// writeParts leaves errors to out, which remembers the first one.
+func (s shown) writeParts(out *bufio.Writer, boundary string) {
+	m := multipart.NewWriter(out)
 	must(m.SetBoundary(boundary))
 	for _, v := range s.all() {
 		h := textproto.MIMEHeader{
@@ -238,12 +237,12 @@ func (s shown) multipart(boundary string) []byte {
 			setProperties(h, &v)
 		}
 		part, err := m.CreatePart(h)
-		must(err)
-		_, err = part.Write(value)
-		must(err)
+		if err != nil {
+			return
+		}
+		_, _ = part.Write(value)
 	}
-	must(m.Close())
-	return buf.Bytes()
+	_ = m.Close()
 }
 
 // must holds for what is written into memory.
@@ -253,7 +252,7 @@ func must(err error) {
 	}
 }
 
-// valueJSON is a value with its properties.
+// valueJSON is a value with its properties. Value is empty, and a document sends raw in its place.
 type valueJSON struct {
 	Dot             string  `json:"dot,omitempty"`
 	ContentType     string  `json:"content_type,omitempty"`
@@ -262,11 +261,22 @@ type valueJSON struct {
 	Encoding        string  `json:"encoding,omitempty"`
 	Modified        string  `json:"modified,omitempty"`
 	Expires         string  `json:"expires,omitempty"`
+
+	raw []byte
+}
+
+func (v *valueJSON) appendValues(to []*valueJSON) []*valueJSON {
+	if v.Value == nil {
+		return to
+	}
+	return append(to, v)
 }
 
 func valueOf(v *vclock.Sibling) valueJSON {
-	value, encoding := text(v.Value)
-	j := valueJSON{Dot: dotOf(v), Value: &value, Encoding: encoding, Modified: modified(v.Stamp), Expires: expires(v)}
+	j := valueJSON{Dot: dotOf(v), Value: new(""), Encoding: "utf-8", Modified: modified(v.Stamp), Expires: expires(v), raw: v.Value}
+	if !utf8.Valid(v.Value) {
+		j.Encoding = "base64"
+	}
 	j.ContentType, j.ContentEncoding = mediaOf(v)
 	return j
 }
@@ -289,10 +299,30 @@ func (s shown) siblingsJSON() []siblingJSON {
 	return out
 }
 
+// choicesJSON is a key with several values.
+type choicesJSON struct {
+	Context  string        `json:"context"`
+	Siblings []siblingJSON `json:"siblings"`
+}
+
+func (c *choicesJSON) appendValues(to []*valueJSON) []*valueJSON {
+	for i := range c.Siblings {
+		to = c.Siblings[i].appendValues(to)
+	}
+	return to
+}
+
 // objectJSON is a key with any number of values.
 type objectJSON struct {
 	Context string      `json:"context"`
 	Values  []valueJSON `json:"values"`
+}
+
+func (o *objectJSON) appendValues(to []*valueJSON) []*valueJSON {
+	for i := range o.Values {
+		to = o.Values[i].appendValues(to)
+	}
+	return to
 }
 
 func (s shown) object() *objectJSON {

@@ -8,8 +8,8 @@
 // type: its JSON is the interface.
 //
 // Invariants: a request that is refused with a 4xx has changed nothing; every answer is produced here, errors as
-// application/problem+json, also where net/http cannot read a request; clients can make a node hold at
-// most MaxInFlight requests of MaxValue bytes, and maxHeldByNode bytes of results that they have not read.
+// application/problem+json, also where net/http cannot read a request; clients can make a node hold
+// about Options.Memory bytes, and a few KiB for each request beside them (memory.go).
 //
 // Goroutines: those of one request, a batch's or a listing's workers, which the handler waits for.
 package api

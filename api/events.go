@@ -1,15 +1,16 @@
 package api
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/budget"
 	"github.com/dunlindb/dunlin/internal/feed"
 )
 
@@ -27,29 +28,33 @@ const (
 // stream sends pages as server-sent events until the client goes, the node stops or a page fails.
 func (a *api) stream(w *recorder, r *http.Request, f follower) *web.Problem {
 	f.Cursor, f.Timeout = cmp.Or(r.Header.Get("Last-Event-ID"), f.Cursor), min(f.Timeout, maxStreamTimeout)
-	page, err := a.firstPage(r, f)
+	page, err := a.ownPage(w, r, f, 0)
 	a.leave(w)
 	defer func(began time.Time) { w.held = time.Since(began) }(time.Now())
 	var repeats feed.Repeats
+	defer a.forgetRepeats(&repeats)
 	for {
 		reset := errors.Is(err, feed.ErrStartOver)
 		if reset {
-			f.Cursor, repeats = "", feed.Repeats{}
-			page, err = a.restart(r, f)
+			f.Cursor = ""
+			a.forgetRepeats(&repeats)
+			page, err = a.ownPage(w, r, f, 0)
 		}
 		if err != nil {
 			return a.feedFailure(err)
 		}
-		page.Events = repeats.Drop(page.Events)
+		page.Events = a.dropRepeats(&repeats, page.Events)
 		if sent, p := a.sendPage(w, r, f, page, reset); !sent || r.Method == http.MethodHead {
 			return p
 		}
+		page.Events = nil
+		w.memory.Release()
 		if !page.More {
 			time.Sleep(streamPause)
 		}
 		f.Cursor = page.Cursor
 		ctx, cancel := context.WithTimeout(r.Context(), heartbeat)
-		page, err = a.deps.Feed.Wait(ctx, f.Request)
+		page, err = a.awaitPage(ctx, w, r, f)
 		cancel()
 		if r.Context().Err() != nil || a.deps.Feed.Stopping() || certificateExpired(r) {
 			return nil
@@ -57,13 +62,19 @@ func (a *api) stream(w *recorder, r *http.Request, f follower) *web.Problem {
 	}
 }
 
-// restart makes the first page of a new cursor. All streams of a bucket may need one at once, so each waits for a turn.
-func (a *api) restart(r *http.Request, f follower) (feed.Page, error) {
-	a.answering <- struct{}{}
-	defer func() { <-a.answering }()
-	ctx, cancel := context.WithTimeout(r.Context(), f.Timeout)
-	defer cancel()
-	return a.deps.Feed.Page(ctx, f.Request)
+// dropRepeats is repeats.Drop. The stream forgets its keys if all streams together remember more than a quarter of the budget.
+func (a *api) dropRepeats(repeats *feed.Repeats, events []feed.Event) []feed.Event {
+	before := repeats.Bytes()
+	events = repeats.Drop(events)
+	if all := a.repeats.Add(int64(repeats.Bytes() - before)); all > int64(a.opt.Memory/4) && repeats.Bytes() > budget.Tiny {
+		a.forgetRepeats(repeats)
+	}
+	return events
+}
+
+func (a *api) forgetRepeats(repeats *feed.Repeats) {
+	a.repeats.Add(-int64(repeats.Bytes()))
+	*repeats = feed.Repeats{}
 }
 
 // sendPage sends a page if the client still has the right to it.
@@ -74,7 +85,7 @@ func (a *api) sendPage(w *recorder, r *http.Request, f follower, page feed.Page,
 	}
 	doc := a.changesJSON(page, f.values)
 	doc.Reset = reset
-	return sendEvent(w, "id: "+page.Cursor, doc) == nil, nil
+	return sendEvent(w, "id: "+page.Cursor, documentOf(doc)) == nil, nil
 }
 
 // certificateExpired reports whether the client's certificate has expired since the request began.
@@ -83,14 +94,19 @@ func certificateExpired(r *http.Request) bool {
 }
 
 // sendEvent sends one field and the data. The first event begins the answer.
-func sendEvent(w *recorder, field string, data any) error {
+func sendEvent(w *recorder, field string, data document) error {
 	if w.code == 0 {
 		w.Header().Set("Content-Type", eventStream)
 		w.Header().Set("X-Accel-Buffering", "no") // or nginx holds the events back
 		w.WriteHeader(http.StatusOK)
 		field = "retry: 1000\n" + field
 	}
-	if _, err := w.Write(slices.Concat([]byte(field+"\ndata: "), web.JSONLine(data), []byte("\n"))); err != nil {
+	err := buffered(w, func(out *bufio.Writer) {
+		_, _ = out.WriteString(field + "\ndata: ")
+		data.writeTo(out)
+		_ = out.WriteByte('\n')
+	})
+	if err != nil {
 		return err
 	}
 	return http.NewResponseController(w).Flush()
@@ -102,6 +118,6 @@ func sendAsEvent(w *recorder, r *http.Request, p *web.Problem) bool {
 	if !accepts(r, eventStream) || w.code == 0 && !p.Retryable {
 		return false
 	}
-	_ = sendEvent(w, "event: problem", p) // the stream ends either way
+	_ = sendEvent(w, "event: problem", document{outline: web.JSONLine(p)}) // the stream ends either way
 	return true
 }

@@ -47,7 +47,11 @@ func (a *api) explain(w http.ResponseWriter, r *http.Request, q web.Query) *web.
 	if p != nil {
 		return p
 	}
-	ctx, cancel := a.timeouts.Working(r.Context(), timeout)
+	rec := recorderOf(w)
+	if p := a.reserve(rec, r, a.deps.KV.ReadCost(t.Target)); p != nil {
+		return p
+	}
+	ctx, cancel := a.timeouts.Working(rec.memory.working(r), timeout)
 	defer cancel()
 	all, err := a.deps.Explain.Explain(ctx, t.Bucket, t.Key)
 	if err != nil {

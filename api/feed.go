@@ -9,6 +9,7 @@ import (
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
 	"github.com/dunlindb/dunlin/internal/feed"
+	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/watch"
 )
 
@@ -51,14 +52,14 @@ func (a *api) changes(w http.ResponseWriter, r *http.Request, q web.Query) *web.
 	if accepts(r, eventStream) {
 		return a.stream(rec, r, f)
 	}
-	page, err := a.firstPage(r, f)
+	page, err := a.ownPage(rec, r, f, 0)
 	if err == nil && f.wait > 0 && !page.News() {
 		a.leave(rec)
 		ctx, cancel := a.timeouts.Working(r.Context(), f.wait)
 		defer cancel()
 		began := time.Now()
 		f.Cursor = page.Cursor
-		page, err = a.deps.Feed.Wait(ctx, f.Request)
+		page, err = a.awaitPage(ctx, rec, r, f)
 		if rec.held = time.Since(began); errors.Is(ctx.Err(), context.Canceled) {
 			return a.plainFailure(context.Canceled)
 		}
@@ -70,17 +71,42 @@ func (a *api) changes(w http.ResponseWriter, r *http.Request, q web.Query) *web.
 	if err != nil {
 		return a.feedFailure(err)
 	}
-	return web.WriteJSON(w, http.StatusOK, a.changesJSON(page, f.values))
+	w.Header().Set("Content-Type", "application/json")
+	documentOf(a.changesJSON(page, f.values)).send(w, http.StatusOK)
+	return nil
 }
 
-// firstPage makes a page during the request's turn.
-func (a *api) firstPage(r *http.Request, f follower) (feed.Page, error) {
-	ctx, cancel := a.timeouts.Working(r.Context(), f.Timeout)
-	defer cancel()
-	return a.deps.Feed.Page(ctx, f.Request)
+// ownPage makes a page for this follower alone. need is as in fillPage.
+func (a *api) ownPage(w *recorder, r *http.Request, f follower, need int) (page feed.Page, err error) {
+	err = a.fillPage(w, r, need, func(room *kv.Room) (err error) {
+		ctx, cancel := a.timeouts.Working(w.memory.working(r), f.Timeout)
+		defer cancel()
+		f.Room = room
+		page, err = a.deps.Feed.Page(ctx, f.Request)
+		return err
+	})
+	return page, err
+}
+
+// awaitPage waits for news, and holds no memory meanwhile. If memory is short for the page that the followers share, this follower
+// makes a shorter one.
+func (a *api) awaitPage(ctx context.Context, w *recorder, r *http.Request, f follower) (feed.Page, error) {
+	w.memory.Release()
+	w.memory.waited, f.Room = 0, a.deps.KV.NewRoom(&w.memory.Claim)
+	page, err := a.deps.Feed.Wait(ctx, f.Request)
+	if short, ok := errors.AsType[*kv.ShortError](err); ok {
+		return a.ownPage(w, r, f, short.Need)
+	}
+	if n := page.Bytes(); !w.memory.tiny(n) && !w.memory.Try(n) {
+		return a.ownPage(w, r, f, 0)
+	}
+	return page, err
 }
 
 func (a *api) feedFailure(err error) *web.Problem {
+	if refused, ok := errors.AsType[*refusedError](err); ok {
+		return refused.problem
+	}
 	switch {
 	case errors.Is(err, feed.ErrCursor):
 		return web.BadParameter("cursor", err.Error())
@@ -108,6 +134,13 @@ type changesJSON struct {
 	Complete bool        `json:"complete,omitempty"`
 	Missing  []string    `json:"missing,omitempty"`
 	Reset    bool        `json:"reset,omitempty"` // the stream has begun anew
+}
+
+func (c changesJSON) appendValues(to []*valueJSON) []*valueJSON {
+	for i := range c.Changes {
+		to = c.Changes[i].appendValues(to)
+	}
+	return to
 }
 
 // eventJSON is the state of a key.

@@ -41,12 +41,13 @@ func (a *api) get(w http.ResponseWriter, r *http.Request, q web.Query) *web.Prob
 	if p != nil {
 		return p
 	}
-	s, p := a.read(r.Context(), t, c)
+	s, p := a.readReserved(recorderOf(w), r, t, c)
 	if p != nil {
 		return p
 	}
 	if wait > 0 && cond.holdsBack(s, r) {
-		return a.await(w.(*recorder), r, waiting{t, c, cond, s, wait}) // only a trace wraps the recorder
+		s.Result = s.WithoutValues()
+		return a.await(recorderOf(w), r, waiting{t, c, cond, s, wait})
 	}
 	return s.answerRead(w, r, cond)
 }

@@ -41,8 +41,6 @@ type gatherer struct {
 // groupLine is a line in a group.
 type groupLine struct {
 	*operation
-	step *step
-	slot bool // it holds a slot among the admitted requests
 	left bool // it has its result, or goes on alone
 }
 
@@ -57,18 +55,19 @@ func (g *gatherer) takes(o *operation) bool {
 }
 
 // add puts an operation into a group, which will finish its step. It reports false if the node has no slot for it.
-func (g *gatherer) add(o *operation, s *step) bool {
+func (g *gatherer) add(o *operation) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	group := &g.writes
 	if o.op == "get" {
 		group = &g.gets
 	}
-	l := &groupLine{operation: o, step: s, slot: len(*group)%linesPerSlot == 0}
-	if l.slot && !g.api.admission.TryEnter() {
-		return false
+	if len(*group)%linesPerSlot == 0 {
+		if o.step.slot = g.api.admission.TryEnter(); !o.step.slot {
+			return false
+		}
 	}
-	*group = append(*group, l)
+	*group = append(*group, &groupLine{operation: o})
 	if g.linger == nil {
 		g.linger = time.AfterFunc(groupLinger, g.start)
 	}
@@ -113,14 +112,7 @@ func (g *gatherer) run(lines []*groupLine, do func([]*groupLine)) {
 func (g *gatherer) finish(l *groupLine, res resultJSON) {
 	g.api.operated(g.r, l.operation, res)
 	l.left = true
-	g.release(l, res)
-}
-
-func (g *gatherer) release(l *groupLine, res resultJSON) {
-	if l.slot {
-		g.api.admission.Leave() // first: when all results are out, the batch has ended and must hold no slot
-	}
-	l.step.finish(res)
+	g.api.finishStep(l.step, res)
 }
 
 // alone does a line as if it had never been in a group. spent is the part of its timeout that the group has used.
@@ -131,18 +123,18 @@ func (g *gatherer) alone(l *groupLine, spent time.Duration) {
 		if l.op == "get" {
 			g.awaitFront(l)
 		}
-		g.release(l, g.api.operate(g.r.WithContext(web.WithWaited(g.r.Context(), spent)), l.operation, g.q))
+		g.api.finishStep(l.step, g.api.operate(g.r.WithContext(web.WithWaited(g.r.Context(), spent)), l.operation, g.q))
 	}()
 }
 
 // awaitFront waits until a line is at the front of the pipeline. The client decides how long that takes, so the line holds no slot
 // meanwhile. If no slot is free afterwards, the line goes on without one, like most lines of its group.
 func (g *gatherer) awaitFront(l *groupLine) {
-	if l.slot {
+	if l.step.slot {
 		g.api.admission.Leave()
 	}
 	g.under.awaitFront(l.step)
-	l.slot = l.slot && g.api.admission.TryEnter()
+	l.step.slot = l.step.slot && g.api.admission.TryEnter()
 }
 
 func (g *gatherer) readGroup(lines []*groupLine) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/admission"
+	"github.com/dunlindb/dunlin/internal/budget"
 )
 
 type metrics struct {
@@ -27,7 +28,7 @@ type metrics struct {
 }
 
 // newMetrics declares all metrics of this package.
-func newMetrics(reg *prometheus.Registry, q *admission.Queue) (*metrics, error) {
+func newMetrics(reg *prometheus.Registry, q *admission.Queue, b *budget.Budget) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "dunlin_http_requests_total", Help: "Requests answered, by route, method and status (499: client gone).",
@@ -64,12 +65,33 @@ func newMetrics(reg *prometheus.Registry, q *admission.Queue) (*metrics, error) 
 	limit := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "dunlin_http_in_flight_limit", Help: "How many requests are worked on at once: --max-in-flight.",
 	}, func() float64 { return float64(q.Slots()) })
-	for _, c := range []prometheus.Collector{m.requests, m.seconds, m.refused, m.abandoned, m.anonymous, m.siblings, m.batch, inFlight, waiting, limit} {
+	all := []prometheus.Collector{m.requests, m.seconds, m.refused, m.abandoned, m.anonymous, m.siblings, m.batch, inFlight, waiting, limit}
+	for _, c := range append(all, memoryMetrics(b)...) {
 		if err := reg.Register(c); err != nil {
 			return nil, fmt.Errorf("api: metrics: %w", err)
 		}
 	}
 	return m, nil
+}
+
+func memoryMetrics(b *budget.Budget) []prometheus.Collector {
+	return []prometheus.Collector{
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "dunlin_http_memory_limit_bytes", Help: "The budget of memory for requests and answers.",
+		}, func() float64 { return float64(b.Stats().Limit) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "dunlin_http_memory_used_bytes", Help: "What requests and answers hold of their budget.",
+		}, func() float64 { return float64(b.Stats().Used) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "dunlin_http_memory_waiting", Help: "Requests that wait for memory now.",
+		}, func() float64 { return float64(b.Stats().Waiting) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "dunlin_http_memory_waits_total", Help: "Times that a request had to wait for memory.",
+		}, func() float64 { return float64(b.Stats().Waits) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "dunlin_http_stalled_closed_total", Help: "Stalled clients that were closed because other requests waited for memory.",
+		}, func() float64 { return float64(b.Stats().Closed) }),
+	}
 }
 
 func (a *api) showMetrics(w http.ResponseWriter, r *http.Request, _ web.Query) *web.Problem {

@@ -16,18 +16,38 @@ func (a *api) operate(r *http.Request, o *operation, q web.Query) (res resultJSO
 		}
 		a.operated(r, o, res)
 	}()
+	if o.claim == nil {
+		o.claim = new(a.budget.Claim(nil))
+		defer o.claim.Release()
+	}
 	if o.op == "get" {
-		t, c, p := a.checkGet(r, o, q)
-		if p != nil {
-			return failed(p)
-		}
-		return resultOfGet(a.read(r.Context(), t, c))
+		return resultOfGet(a.readOperation(r, o, q))
 	}
 	wr, p := a.checkWrite(r, o, q)
+	if p == nil {
+		p = a.reserveMore(r, o, a.deps.KV.WriteCost(&wr.Write, len(wr.Value)))
+	}
 	if p != nil {
 		return refused(p)
 	}
 	return wr.result(a.write(r.Context(), wr))
+}
+
+// readOperation does a get. Like readReserved, it reads again if it has to wait for the memory of the values.
+func (a *api) readOperation(r *http.Request, o *operation, q web.Query) (shown, *web.Problem) {
+	t, c, p := a.checkGet(r, o, q)
+	if p != nil {
+		return shown{}, p
+	}
+	for need := a.deps.KV.ReadCost(t.Target); ; {
+		if p := a.reserveMore(r, o, need); p != nil {
+			return shown{}, p
+		}
+		s, p := a.read(r.Context(), t, c)
+		if need = s.Bytes; o.tryReserve(need) {
+			return s, p
+		}
+	}
 }
 
 // operationPanicked logs a panic, and returns the result of the operation that it has ended.

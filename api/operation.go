@@ -18,6 +18,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/budget"
 )
 
 // operation is a line of a batch.
@@ -37,6 +38,9 @@ type operation struct {
 	add, remove, patch json.RawMessage // of a change; nil: not given
 
 	params web.Query // since, min, max and keepttl, which take precedence over the parameters of the URL
+
+	claim *budget.Claim // nil: operate makes one
+	step  *step         // nil: the operation is no line of a batch
 }
 
 func (o operation) hasChange() bool { return o.add != nil || o.remove != nil || o.patch != nil }
@@ -246,6 +250,9 @@ type timedBody struct {
 
 func (b *timedBody) next() { b.by = time.Now().Add(b.most) }
 
+// extend gives the line back the time that the node has spent since.
+func (b *timedBody) extend(since time.Time) { b.by = b.by.Add(time.Since(since)) }
+
 // Read reads until the present line's deadline.
 func (b *timedBody) Read(p []byte) (int, error) {
 	_ = b.rc.SetReadDeadline(b.by) // not every connection can
@@ -269,26 +276,31 @@ type lines struct {
 	body  *bufio.Reader
 	limit int
 	next  func() // called before each
-	ended bool
+	// reserve is called when a line exceeds the buffer. If it fails, the line is skipped.
+	reserve func() error
+	ended   bool
 	// stopped ends the lines early. The end of the request's context does not: a client that has sent everything and
 	// closes its sending side ends it too.
 	stopped atomic.Bool
 }
 
-// read returns the next line, in memory of its own; *lineTooLong for one that was skipped; io.EOF at the end.
+// read returns the next line, in memory of its own; *lineTooLong or the error of reserve for one that was skipped; io.EOF at the end.
 func (l *lines) read() ([]byte, error) {
 	if l.ended || l.stopped.Load() {
 		return nil, io.EOF
 	}
 	l.next()
 	var line []byte
-	long := false
+	var skipped error
 	for {
 		part, err := l.body.ReadSlice('\n')
 		if len(line)+len(part) > l.limit {
-			long, line = true, nil
+			skipped, line = &lineTooLong{l.limit}, nil
 		}
-		if !long {
+		if line == nil && skipped == nil && errors.Is(err, bufio.ErrBufferFull) {
+			skipped = l.reserve()
+		}
+		if skipped == nil {
 			line = append(line, part...)
 		}
 		switch {
@@ -296,16 +308,13 @@ func (l *lines) read() ([]byte, error) {
 			continue
 		case errors.Is(err, io.EOF):
 			l.ended = true
-			if len(line) == 0 && !long {
+			if len(line) == 0 && skipped == nil {
 				return nil, io.EOF
 			}
 		case err != nil:
 			l.ended = true
 			return nil, err
 		}
-		if long {
-			return nil, &lineTooLong{l.limit}
-		}
-		return line, nil
+		return line, skipped
 	}
 }

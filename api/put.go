@@ -209,7 +209,7 @@ func (a *api) takeValue(w http.ResponseWriter, r *http.Request, wr *write) (p *w
 
 // readValue reads the body of a write, and refuses it if the right to the bucket was revoked meanwhile.
 func (a *api) readValue(w http.ResponseWriter, r *http.Request, bucket string) ([]byte, *web.Problem) {
-	body, p := a.timeouts.ReadBody(w, r, a.opt.MaxValue)
+	body, p := a.readBody(recorderOf(w), r)
 	if p != nil {
 		return nil, p
 	}
@@ -235,7 +235,7 @@ func (a *api) finish(w http.ResponseWriter, r *http.Request, wr write, done func
 	} else if wr.Conditions.Given() {
 		w.Header().Set(headerPrecondition, preconditionChecked)
 	}
-	res, p := a.write(r.Context(), wr)
+	res, p := a.writeReserved(recorderOf(w), r, wr)
 	if p != nil {
 		return p
 	}

@@ -7,13 +7,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/budget"
 )
 
 const (
-	// maxHeldByNode bounds the bytes in all spools of a node.
-	maxHeldByNode = 256 << 20
 	// spoolChunk is the size of one write to the client. A spool always has room for one chunk.
-	spoolChunk = 64 << 10
+	spoolChunk = 16 << 10
 	// spoolPatience is how long a full spool waits for a client that is still sending.
 	spoolPatience = 10 * time.Second
 )
@@ -23,14 +23,16 @@ const (
 //
 // One goroutine calls Write and then close. Another one calls sendTo.
 type spool struct {
-	limit  int
-	byNode *atomic.Int64 // the bytes in all spools of the node
+	limit, nodeLimit int
+	byNode           *atomic.Int64 // the bytes in all spools of the node
 
 	added, taken chan struct{} // wake sendTo and Write
 
 	mu       sync.Mutex
 	chunks   [][]byte
 	size     int
+	claim    budget.Claim // holds size
+	download *budget.Client
 	holding  bool // sendTo sends nothing yet
 	received bool // the whole request has arrived
 	gaveUp   bool // the spool was full, and the client took nothing
@@ -42,8 +44,32 @@ type spool struct {
 //
 // nginx stops sending a request when the answer begins. So if the request has a length, the answer begins only when the request has
 // arrived or the spool is full. A client that gives no length may wait for a result before it sends the next line.
-func newSpool(r *http.Request, limit int, byNode *atomic.Int64) *spool {
-	return &spool{limit: limit, byNode: byNode, holding: r.ContentLength > 0, added: make(chan struct{}, 1), taken: make(chan struct{}, 1)}
+func (a *api) newSpool(r *http.Request, upload, download *budget.Client) *spool {
+	s := &spool{
+		limit: a.opt.MaxHeld, nodeLimit: a.maxHeldByNode(), byNode: &a.spooled, claim: a.budget.Claim(upload), download: download,
+		holding: true, added: make(chan struct{}, 1), taken: make(chan struct{}, 1),
+	}
+	if r.ContentLength <= 0 {
+		s.beginAnswer()
+	}
+	return s
+}
+
+// maxHeldByNode bounds the bytes in all spools of the node.
+func (a *api) maxHeldByNode() int { return max(a.opt.MaxHeld, a.opt.Memory/3) }
+
+// beginAnswer lets sendTo send. From then on, the results wait for the client to read, and no longer for it to send.
+func (s *spool) beginAnswer() {
+	s.holding = false
+	s.claim.SetClient(s.download)
+	wake(s.added)
+}
+
+// holdsBack reports whether the spool has results that may stay until the batch has read further lines.
+func (s *spool) holdsBack() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.received && s.size > 0
 }
 
 func wake(c chan struct{}) {
@@ -66,8 +92,8 @@ func (b watchedBody) Read(p []byte) (int, error) {
 	if s := b.spool; err != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.received, s.holding = true, false
-		wake(s.added)
+		s.received = true
+		s.beginAnswer()
 	}
 	return n, err
 }
@@ -93,18 +119,18 @@ func (s *spool) Write(b []byte) (written int, err error) {
 }
 
 func (s *spool) full() bool {
-	return s.size >= spoolChunk && (s.received || s.size >= s.limit || s.byNode.Load() >= maxHeldByNode)
+	return s.size >= spoolChunk && (s.received || s.size >= s.limit || s.byNode.Load() >= int64(s.nodeLimit))
 }
 
 func (s *spool) resize(by int) {
 	s.size += by
+	s.claim.Set(s.size)
 	s.byNode.Add(int64(by))
 }
 
 // awaitRoom starts the answer, and waits until the client takes a chunk. It releases the lock meanwhile.
 func (s *spool) awaitRoom() {
-	s.holding = false
-	wake(s.added)
+	s.beginAnswer()
 	s.mu.Unlock()
 	late := false
 	select {
@@ -128,8 +154,8 @@ func (s *spool) stalled() bool {
 func (s *spool) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.closed, s.holding = true, false
-	wake(s.added)
+	s.closed = true
+	s.beginAnswer()
 }
 
 // sendTo sends the results until the spool is closed and empty, or until sending fails. It calls finishHeader just before the header goes out.

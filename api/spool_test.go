@@ -77,9 +77,10 @@ func TestABatchHoldsResultsForAClientThatSendsFirst(t *testing.T) {
 }
 
 func TestABatchEndsWhenItCanHoldNoMoreResults(t *testing.T) {
+	const maxHeldByNode = 256 << 20
 	for _, ofOthers := range []int64{0, maxHeldByNode} {
 		synctest.Test(t, func(t *testing.T) {
-			w, start := newWorld(t, Options{MaxHeld: 100<<10 + int(ofOthers)}), time.Now()
+			w, start := newWorld(t, Options{MaxHeld: max(100<<10, int(ofOthers)), Memory: 3 * maxHeldByNode}), time.Now()
 			w.handler.api.spooled.Add(ofOthers)
 			time.AfterFunc(spoolPatience/2, func() { w.handler.api.spooled.Add(-ofOthers) })
 			results := bytes.Split(bytes.TrimSpace(w.sendFirst(putsOf(5000), true).Body.Bytes()), []byte("\n"))

@@ -48,6 +48,7 @@ func traced(h handler) handler {
 		tw := &traceWriter{ResponseWriter: w, api: a, trace: t, object: accepts(r, objectType)}
 		tw.json = tw.object || wantsJSON(r)
 		if tw.json {
+			recorderOf(w).memory.traced = true
 			r.Header = r.Header.Clone()
 			r.Header.Del("Range") // the answer is a document, not the value
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/budget"
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/watch"
 )
@@ -53,6 +54,8 @@ type waiting struct {
 type sharedRead struct {
 	shown
 	problem *web.Problem
+	// large means that the values were dropped. Each waiter that needs them reads them within the budget.
+	large bool
 }
 
 // Expiry returns when the first of the values expires.
@@ -74,6 +77,7 @@ type readVariant struct {
 // await holds a GET back until a read has news for it, its time is over or the node stops. Then it answers with the latest read.
 func (a *api) await(w *recorder, r *http.Request, x waiting) *web.Problem {
 	a.leave(w)
+	w.memory.Release()
 	ctx, cancel := a.timeouts.Working(r.Context(), x.limit)
 	defer cancel()
 	bucket, key, c := x.target.Bucket, x.target.Key, x.reading
@@ -94,11 +98,14 @@ func (a *api) await(w *recorder, r *http.Request, x waiting) *web.Problem {
 	case errors.Is(ctx.Err(), context.Canceled):
 		return a.plainFailure(context.Canceled)
 	}
+	last, ok := state.(*sharedRead)
+	if ok && last.large && !x.cond.holdsBack(last.shown, r) {
+		last = a.readAgain(w, r, x)
+	}
 	defer a.takeAnswerTurn()()
 	if p := a.judge(r, access.Read, bucket); p != nil {
 		return p
 	}
-	last, ok := state.(*sharedRead)
 	switch {
 	case !ok:
 		return x.first.answerRead(w, r, x.cond)
@@ -106,6 +113,17 @@ func (a *api) await(w *recorder, r *http.Request, x waiting) *web.Problem {
 		return new(*last.problem)
 	}
 	return last.answerRead(w, r, x.cond)
+}
+
+// readAgain reads the values that a shared read has dropped.
+func (a *api) readAgain(w *recorder, r *http.Request, x waiting) *sharedRead {
+	t, p := a.target(x.target.Bucket, x.target.Key)
+	if p != nil {
+		return &sharedRead{problem: p}
+	}
+	w.memory.waited = 0
+	s, p := a.readReserved(w, r, t, x.reading)
+	return &sharedRead{shown: s, problem: p}
 }
 
 // takeAnswerTurn waits until a waiter's answer may be written, and returns the function that ends the turn. One change may end thousands
@@ -130,6 +148,16 @@ func (a *api) readShared(ctx context.Context, bucket, key string, c reading) *sh
 	if p != nil {
 		return &sharedRead{problem: p}
 	}
+	claim := a.budget.Claim(nil)
+	defer claim.Release()
+	// The read holds one of the few turns of package watch, so it counts as work that has begun.
+	if p := a.reserveAside(ctx, (*budget.Claim).Extend, &claim, a.deps.KV.ReadCost(t.Target)); p != nil {
+		return &sharedRead{problem: p}
+	}
 	s, p := a.read(ctx, t, c)
-	return &sharedRead{s, p}
+	large := s.Bytes > budget.Tiny
+	if large {
+		s.Result = s.WithoutValues()
+	}
+	return &sharedRead{s, p, large}
 }

@@ -23,6 +23,7 @@ type socketState struct {
 // caller is the client at the other end of one connection.
 type caller struct {
 	freezes *freeze.Detector
+	conn    *clientConn
 	socket  syscall.RawConn // nil: the connection is no socket
 	plain   *answeredConn   // nil: the connection has TLS
 
@@ -46,10 +47,13 @@ func (s *Server) withCaller(ctx context.Context, conn net.Conn) context.Context 
 		c.plain, conn = outer, outer.Conn
 	}
 	if limited, ok := conn.(*clientConn); ok {
-		conn = limited.Conn
+		c.conn, conn = limited, limited.Conn
 	}
 	if socket, ok := conn.(syscall.Conn); ok {
 		c.socket, _ = socket.SyscallConn() // fails only without a socket
+	}
+	if c.socket != nil {
+		_ = c.socket.Control(limitUnsent)
 	}
 	return context.WithValue(ctx, callerKey{}, c)
 }

@@ -137,6 +137,9 @@ type clientConn struct {
 	idle  atomic.Bool
 	since atomic.Int64 // since limit.began: when idle changed
 
+	writing atomic.Int64 // since limit.began: when the present Write began; 0: there is none
+	aborted atomic.Bool  // every Write fails
+
 	mu    sync.Mutex // held while a deadline is set
 	until time.Time  // when each Write must have ended; zero: no such time
 }
@@ -155,6 +158,8 @@ func (c *clientConn) Close() error {
 
 // Write goes on for as long as the client takes some bytes in each limit.stall.
 func (c *clientConn) Write(b []byte) (written int, err error) {
+	c.writing.Store(max(1, int64(time.Since(c.limit.began))))
+	defer c.writing.Store(0)
 	for {
 		last, err := c.allowStall()
 		if err != nil {
@@ -172,6 +177,9 @@ func (c *clientConn) Write(b []byte) (written int, err error) {
 func (c *clientConn) allowStall() (last bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.aborted.Load() {
+		return true, os.ErrDeadlineExceeded
+	}
 	deadline := time.Now().Add(c.limit.stall)
 	if last = !c.until.IsZero() && c.until.Before(deadline); last {
 		deadline = c.until

@@ -22,3 +22,8 @@ func unacked(fd uintptr) bool {
 	n, err := unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_NWRITE)
 	return err == nil && n > 0
 }
+
+// limitUnsent keeps the kernel from taking megabytes for a client that does not read. It does not limit the bytes that are under way.
+func limitUnsent(fd uintptr) {
+	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, 32<<10)
+}

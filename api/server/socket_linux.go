@@ -18,3 +18,8 @@ func unacked(fd uintptr) bool {
 	n, err := unix.IoctlGetUint32(int(fd), unix.SIOCOUTQ)
 	return err == nil && n > 0
 }
+
+// limitUnsent keeps the kernel from taking megabytes for a client that does not read. It does not limit the bytes that are under way.
+func limitUnsent(fd uintptr) {
+	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, 32<<10)
+}

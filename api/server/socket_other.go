@@ -6,3 +6,5 @@ package server
 func inspect(uintptr) socketState { return socketState{} }
 
 func unacked(uintptr) bool { return false }
+
+func limitUnsent(uintptr) {}

@@ -18,6 +18,9 @@ const (
 	dropTime   = 2 * time.Second
 )
 
+// ErrStalled is the error of a body for which the node has stopped waiting.
+var ErrStalled = errors.New("the body stalled while other requests waited for its memory")
+
 // ReadBody reads a body of at most limit bytes. A missing body counts as empty.
 func (t Timeouts) ReadBody(w http.ResponseWriter, r *http.Request, limit int) ([]byte, *Problem) {
 	if r.ContentLength > int64(limit) {
@@ -35,7 +38,7 @@ func (t Timeouts) ReadBody(w http.ResponseWriter, r *http.Request, limit int) ([
 		b, err = io.ReadAll(io.LimitReader(r.Body, int64(limit)+1))
 	}
 	if err != nil {
-		return nil, t.bodyFailure(w, err)
+		return nil, t.BodyFailure(w, err)
 	}
 	if len(b) > limit {
 		t.drop(w, r)
@@ -48,15 +51,23 @@ func (t Timeouts) ReadBody(w http.ResponseWriter, r *http.Request, limit int) ([
 
 // drop reads and discards the rest of a body, within bounds. A client that sent Expect has not begun its body.
 func (t Timeouts) drop(w http.ResponseWriter, r *http.Request) {
-	if r.Header.Get("Expect") != "" {
-		return
+	if r.Header.Get("Expect") == "" {
+		t.DropBegun(w, r)
 	}
+}
+
+// DropBegun reads and discards the rest of a body that the client has begun to send, within bounds.
+func (t Timeouts) DropBegun(w http.ResponseWriter, r *http.Request) {
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(min(dropTime, t.Body)))
 	_, _ = io.CopyN(io.Discard, r.Body, maxDropped) // the answer is the same whatever comes
 }
 
-func (t Timeouts) bodyFailure(w http.ResponseWriter, err error) *Problem {
+// BodyFailure returns the answer to an error of reading a body.
+func (t Timeouts) BodyFailure(w http.ResponseWriter, err error) *Problem {
 	w.Header().Set("Connection", "close")
+	if errors.Is(err, ErrStalled) {
+		return NewProblem(http.StatusRequestTimeout, "slow-body", err.Error()+"; send the request again")
+	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return NewProblem(http.StatusRequestTimeout, "slow-body", fmt.Sprintf("the body did not come within %s; send less at once", t.Body))
 	}

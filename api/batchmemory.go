@@ -1,0 +1,113 @@
+package api
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/dunlindb/dunlin/api/web"
+	"github.com/dunlindb/dunlin/internal/budget"
+	"github.com/dunlindb/dunlin/internal/kv"
+)
+
+const (
+	// resultCost is the memory for a line's result without its values.
+	resultCost = 2 << 10
+	// aloneCost is the memory for the stack of a line that goes alone.
+	aloneCost = 24 << 10
+)
+
+// batchMemory claims the memory for the lines of one batch, in their order. Each line has a claim from its first byte until its result
+// is in the spool. A line waits in the budget only when no earlier line is left, so lines never wait for each other in a circle.
+//
+// The goroutine that reads the lines calls all methods.
+type batchMemory struct {
+	api              *api
+	ctx              context.Context
+	under            *pipeline
+	results          *spool
+	upload, download *budget.Client
+	line             *budget.Claim // of the line that has no step yet; nil: none
+}
+
+func (m *batchMemory) claim() *budget.Claim {
+	if m.line == nil {
+		m.line = new(m.api.budget.Claim(m.download))
+	}
+	return m.line
+}
+
+// reserveUpload waits for the memory into which a long line is read.
+func (m *batchMemory) reserveUpload(n int) error {
+	m.claim().SetClient(m.upload)
+	if p := m.reserve(n, func() {}); p != nil {
+		return &refusedError{p}
+	}
+	return nil
+}
+
+// reserve makes the present line hold n bytes. It calls beforeWait if earlier lines must end first.
+func (m *batchMemory) reserve(n int, beforeWait func()) *web.Problem {
+	claim := m.claim()
+	if claim.TrySpare(n) {
+		return nil
+	}
+	beforeWait()
+	for m.under.awaitRemoval() {
+		if claim.TrySpare(n) {
+			return nil
+		}
+	}
+	wait := (*budget.Claim).Wait
+	if claim.Bytes() > 0 || m.results.holdsBack() {
+		wait = (*budget.Claim).Extend
+	}
+	return m.api.reserveAside(m.ctx, wait, claim, n)
+}
+
+// handOver returns the claim of the present line, for its step.
+func (m *batchMemory) handOver() *budget.Claim {
+	claim := m.claim()
+	m.line = nil
+	return claim
+}
+
+// lineCost estimates the memory for a line of so many bytes. A group does only lines whose keys are small.
+func (a *api) lineCost(o *operation, length int, inGroup bool) int {
+	switch {
+	case inGroup && o.op == "get":
+		return resultCost + kv.MaxGroupedValues
+	case inGroup:
+		return resultCost + 6*length
+	}
+	t, p := a.target(o.bucket, o.key)
+	switch {
+	case p != nil:
+		return aloneCost + length
+	case o.op == "get":
+		return aloneCost + a.deps.KV.ReadCost(t.Target)
+	}
+	return aloneCost + a.deps.KV.WriteCost(&kv.Write{Target: t.Target, Delete: o.op == "delete"}, length)
+}
+
+// tryReserve reports whether the operation holds n bytes, or can have them at once.
+func (o *operation) tryReserve(n int) bool { return n <= o.claim.Bytes() || o.claim.TrySpare(n) }
+
+// reserveMore waits until an operation that has begun holds at least n bytes.
+func (a *api) reserveMore(r *http.Request, o *operation, n int) *web.Problem {
+	if o.tryReserve(n) {
+		return nil
+	}
+	wait := (*budget.Claim).Wait
+	if s := o.step; s != nil {
+		if s.slot { // the client decides how long the earlier lines take
+			a.admission.Leave()
+			defer func() { s.slot = a.admission.TryEnter() }()
+		}
+		s.pipeline.awaitPlace(s, 1)
+		wait = (*budget.Claim).Extend
+	}
+	if p := a.reserveAside(r.Context(), wait, o.claim, n); p != nil {
+		return p
+	}
+	return a.judge(r, o.needs(), o.bucket) // the token may have been revoked meanwhile
+}
