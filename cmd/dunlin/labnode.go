@@ -25,6 +25,7 @@ func (c *labNodeCmd) Run(ctx context.Context, s *streams) error {
 		if err != nil {
 			return err
 		}
+		deps.Memory = requestMemory()
 		return node.RunWith(ctx, cfg, log, deps)
 	})
 }

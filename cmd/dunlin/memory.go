@@ -8,6 +8,8 @@ import (
 	"runtime/debug"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
+
+	"github.com/dunlindb/dunlin/internal/budget"
 )
 
 const (
@@ -48,4 +50,16 @@ func memory() uint64 {
 		return 0
 	}
 	return least
+}
+
+// requestMemory returns the budget for requests and answers, or 0 if nothing is known about memory. Call it after limitMemory.
+func requestMemory() int {
+	heap := debug.SetMemoryLimit(-1)
+	if all := memory(); all > 0 {
+		heap = min(heap, int64(float64(all)*containerShare))
+	}
+	if heap == math.MaxInt64 {
+		return 0
+	}
+	return budget.For(heap)
 }

@@ -43,7 +43,7 @@ func (n *Node) clientOptions() api.Options {
 	opt := api.Options{
 		MaxValue: int(n.cfg.MaxValue), DefaultTimeout: n.cfg.DefaultTimeout, MaxInFlight: n.cfg.MaxInFlight, LoopbackHosts: n.cfg.LoopbackHosts,
 		Durability: n.cfg.Durability, R: string(n.cfg.R), W: string(n.cfg.W),
-		Required: n.cfg.Access == config.AccessRequired, Exposed: n.exposed(), Audit: n.cfg.Audit,
+		Required: n.cfg.Access == config.AccessRequired, Exposed: n.exposed(), Audit: n.cfg.Audit, Memory: n.deps.Memory,
 	}
 	for _, origin := range n.cfg.TrustedOrigins {
 		opt.TrustedOrigins = append(opt.TrustedOrigins, string(origin))
@@ -77,7 +77,7 @@ func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), n.gat
 
 func (n *Node) newKV() *kv.Service {
 	return kv.New(n.coordinator, kv.Options{
-		Registers: n.strong, Groups: n.coordinator, Now: n.now, Skew: n.skew,
+		Registers: n.strong, Groups: n.coordinator, Now: n.now, Skew: n.skew, Size: n.coordinator.Size,
 		MayGroup:       func() bool { return n.cluster.Able(cluster.CapGroups) },
 		OlderNodes:     func() bool { return !n.cluster.Able(cluster.CapPackedContexts) },
 		WithoutKeepTTL: func() []string { return n.outdated(cluster.CapKeepTTL) },

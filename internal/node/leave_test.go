@@ -43,7 +43,7 @@ func runs(t *testing.T, cfg ...config.Config) []*running {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			r.ended <- Run(ctx, c, slog.New(slog.NewTextHandler(t.Output(), nil)))
+			r.ended <- RunWith(ctx, c, slog.New(slog.NewTextHandler(t.Output(), nil)), Deps{})
 		}()
 		t.Cleanup(func() {
 			stop()
@@ -162,7 +162,7 @@ func TestLeaveOnStopMustStay(t *testing.T) {
 	}
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
-	if err := Run(stopped, cfg[2], slog.New(slog.DiscardHandler)); err != nil {
+	if err := RunWith(stopped, cfg[2], slog.New(slog.DiscardHandler), Deps{}); err != nil {
 		t.Fatalf("a node that waits for founders: %v", err)
 	}
 }
