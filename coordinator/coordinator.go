@@ -53,7 +53,7 @@ func New(d Deps, o Options) (*Coordinator, error) {
 	}
 	c.metrics = newMetrics(d.Registry)
 	c.closing, c.stop = context.WithCancel(context.Background())
-	c.repairs = newRepairQueue(repairsQueued)
+	c.repairs = newRepairQueue(repairsQueued, c.opt.Memory/8)
 	c.peers = d.Peers.NewClient(func(endpoint string) { c.metrics.replicas[endpoint].Inc() })
 	c.fence = peer.Fence{Self: d.Self, View: d.View, Log: c.log, Go: c.work.Go}
 	for range repairWorkers {

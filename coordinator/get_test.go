@@ -261,7 +261,7 @@ func TestGetCoreExhaustively(t *testing.T) {
 func mergedOf(c *getCore) vclock.Object { m, _ := c.merged(); return m }
 
 func TestRepairQueueIsBoundedAndCoalesces(t *testing.T) {
-	q := newRepairQueue(2)
+	q := newRepairQueue(2, 1<<20)
 	for i := range 10 {
 		q.add(repairJob{key: replica.Key{Key: "hot"}, stale: w3()[i%2 : i%2+1]})
 	}

@@ -28,10 +28,11 @@ type repairQueue struct {
 	waiting map[replica.Key]repairJob
 	ready   chan replica.Key
 	closed  bool
+	room    int // bytes left for the objects; the last job may exceed it
 }
 
-func newRepairQueue(limit int) *repairQueue {
-	return &repairQueue{waiting: make(map[replica.Key]repairJob), ready: make(chan replica.Key, limit)}
+func newRepairQueue(limit, bytes int) *repairQueue {
+	return &repairQueue{waiting: make(map[replica.Key]repairJob), ready: make(chan replica.Key, limit), room: bytes}
 }
 
 // add queues a job, or joins it with one that waits for the same key. False: the queue is full and the job is
@@ -39,11 +40,13 @@ func newRepairQueue(limit int) *repairQueue {
 func (q *repairQueue) add(j repairJob) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.closed {
+	if q.closed || q.room <= 0 {
 		return false
 	}
 	if have, ok := q.waiting[j.key]; ok {
+		q.room += have.object.Bytes()
 		have.object = vclock.Merge(have.object, j.object)
+		q.room -= have.object.Bytes()
 		have.round = min(have.round, j.round)
 		for _, id := range j.stale {
 			if !slices.Contains(have.stale, id) {
@@ -56,6 +59,7 @@ func (q *repairQueue) add(j repairJob) bool {
 	select {
 	case q.ready <- j.key:
 		q.waiting[j.key] = j
+		q.room -= j.object.Bytes()
 		return true
 	default:
 		return false
@@ -67,6 +71,7 @@ func (q *repairQueue) take(k replica.Key) repairJob {
 	defer q.mu.Unlock()
 	j := q.waiting[k]
 	delete(q.waiting, k)
+	q.room += j.object.Bytes()
 	return j
 }
 
