@@ -149,3 +149,11 @@ func TestAnswersWaitForTheReader(t *testing.T) {
 		}
 	})
 }
+
+func TestLittleMemoryShortensTheQueues(t *testing.T) {
+	for memory, want := range map[int]int64{0: 800, 30: 200, 900: 300, 9000: 800} {
+		if got := (&Options{MaxFrame: 100, Memory: memory}).queueBytes(2, 8); got != want {
+			t.Errorf("with %d bytes: %d, want %d", memory, got, want)
+		}
+	}
+}
