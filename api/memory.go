@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/dunlindb/dunlin/api/server"
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/admission"
 	"github.com/dunlindb/dunlin/internal/budget"
@@ -68,7 +67,6 @@ func (a *api) reserveBy(wait waitFunc, w *recorder, r *http.Request, n int) *web
 	if w.memory.tiny(n) || w.memory.Try(n) {
 		return nil
 	}
-	server.LimitUnread(r.Context())
 	limit := maxMemoryWait
 	if w.admitted && r.URL.Query().Has("timeout") {
 		limit = a.timeoutOf(r) * 3 / 4
@@ -99,7 +97,6 @@ func (a *api) reserveAside(ctx context.Context, wait waitFunc, claim *budget.Cla
 	if claim.Try(n) {
 		return nil
 	}
-	server.LimitUnread(ctx)
 	ctx, cancel := a.timeouts.Working(ctx, maxMemoryWait)
 	defer cancel()
 	if err := wait(claim, ctx, n); err != nil {

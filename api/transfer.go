@@ -80,22 +80,34 @@ func (a *api) readBody(w *recorder, r *http.Request) ([]byte, *web.Problem) {
 	if size < 0 {
 		size = int64(a.opt.MaxValue)
 	}
-	head, err := io.ReadAll(io.LimitReader(r.Body, freeUpload))
-	if err != nil {
-		return nil, a.timeouts.BodyFailure(w, err)
-	}
-	up := newUpload(w, io.MultiReader(bytes.NewReader(head), r.Body))
-	if len(head) == freeUpload && !w.memory.Try(int(size)) {
-		_ = up.rc.SetReadDeadline(time.Time{}) // the wait is not the client's fault
-		if p := a.reserve(w, r, int(size)); p != nil {
-			a.timeouts.DropBegun(w, r)
+	up := newUpload(w, r.Body)
+	if !w.memory.TrySpare(int(size)) {
+		if p := a.awaitUpload(w, r, up, int(size)); p != nil {
 			return nil, p
 		}
-		_ = up.rc.SetReadDeadline(time.Now().Add(a.opt.BodyTimeout))
 	}
 	w.memory.SetClient(&up.Client)
 	defer w.memory.SetClient(&w.download.Client)
 	watched := *r // net/http must keep its own Body
 	watched.Body = io.NopCloser(up)
 	return a.timeouts.ReadBody(w, &watched, a.opt.MaxValue)
+}
+
+// awaitUpload waits for the memory of a body. It reads the beginning first, so a body that ends or stalls there needs no memory.
+func (a *api) awaitUpload(w *recorder, r *http.Request, up *upload, size int) *web.Problem {
+	head, err := io.ReadAll(io.LimitReader(r.Body, freeUpload))
+	if err != nil {
+		return a.timeouts.BodyFailure(w, err)
+	}
+	up.body = io.MultiReader(bytes.NewReader(head), r.Body)
+	if len(head) < freeUpload || w.memory.Try(size) {
+		return nil
+	}
+	_ = up.rc.SetReadDeadline(time.Time{}) // the wait is not the client's fault
+	if p := a.reserve(w, r, size); p != nil {
+		a.timeouts.DropBegun(w, r)
+		return p
+	}
+	_ = up.rc.SetReadDeadline(time.Now().Add(a.opt.BodyTimeout))
+	return nil
 }

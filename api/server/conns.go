@@ -17,6 +17,10 @@ const (
 	// leastIdle is how long a connection must have been idle to make room for another. The request of a new connection may be
 	// on its way, or may wait to be read.
 	leastIdle = time.Second
+	// wideBuffer is about what the kernel takes of a request that nobody reads, once it has widened the connection's buffer.
+	wideBuffer = 2 << 20
+	// narrowShare is how many fixed buffers have as many bytes as the budget. Linux doubles each for its own records.
+	narrowShare = 2500
 )
 
 // maxConns returns the limit of connections for a limit of open files. The other half of the files is left to the store, which opens
@@ -29,9 +33,10 @@ func MaxConns() int { return maxConns(openFiles()) }
 // connLimit bounds the open connections of a server. When a client connects and there is no room, the connection that has
 // been idle for longest is closed; if none is idle, the client waits.
 type connLimit struct {
-	stall time.Duration // see clientConn.Write
-	began time.Time
-	slots chan struct{} // holds one for each open connection
+	stall  time.Duration // see clientConn.Write
+	memory int           // see limitUnread
+	began  time.Time
+	slots  chan struct{} // holds one for each open connection
 
 	mu    sync.Mutex
 	conns map[*clientConn]struct{}
@@ -61,6 +66,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 	for {
 		select {
 		case l.limit.slots <- struct{}{}:
+			l.limit.limitUnread(inner)
 			c := &clientConn{Conn: inner, limit: l.limit}
 			l.limit.mu.Lock()
 			defer l.limit.mu.Unlock()
@@ -70,6 +76,14 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 			return nil, errors.Join(net.ErrClosed, inner.Close())
 		case <-time.After(l.limit.makeRoom()):
 		}
+	}
+}
+
+// limitUnread gives a new connection a small receive buffer of a fixed size if many connections are open. A container's
+// limit counts those buffers. To narrow a buffer later would drop what is under way, and so stall the client.
+func (l *connLimit) limitUnread(c net.Conn) {
+	if tcp, ok := c.(interface{ SetReadBuffer(int) error }); ok && len(l.slots) > l.memory/wideBuffer {
+		_ = tcp.SetReadBuffer(max(l.memory/narrowShare, 32<<10))
 	}
 }
 

@@ -32,6 +32,7 @@ type Options struct {
 	IdleTimeout   time.Duration // between requests of one connection; 2 min
 	WriteTimeout  time.Duration // for a client to take some more bytes of an answer; 60 s
 	MaxConns      int           // open connections; half of the files that the process may open, at most 16384
+	Memory        int           // the node's budget for requests, from which the buffers of sockets derive; 1 GiB
 }
 
 func (o Options) withDefaults() Options {
@@ -39,6 +40,7 @@ func (o Options) withDefaults() Options {
 	o.IdleTimeout = cmp.Or(o.IdleTimeout, 2*time.Minute)
 	o.WriteTimeout = cmp.Or(o.WriteTimeout, time.Minute)
 	o.MaxConns = cmp.Or(o.MaxConns, MaxConns())
+	o.Memory = cmp.Or(o.Memory, 1<<30)
 	return o
 }
 
@@ -63,6 +65,7 @@ func New(opt Options, h http.Handler) *Server {
 		},
 		ErrorLog: log.New(serverLog{}, "", 0),
 	}}
+	s.limit.memory = opt.Memory
 	s.ConnState, s.ConnContext = s.limit.track, s.withCaller
 	answerUnread(s.Server)
 	return s

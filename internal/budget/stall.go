@@ -74,18 +74,22 @@ func (c *Claim) SetClient(client *Client) {
 
 func (b *Budget) scheduleSweep() {
 	if b.sweep == nil {
-		b.sweep = time.AfterFunc(sweepEvery, b.closeStalled)
+		began := time.Now()
+		b.sweep = time.AfterFunc(sweepEvery, func() { b.closeStalled(time.Since(began) > Patience/4) })
 	}
 }
 
-// closeStalled closes the clients that have stalled longest, until their bytes cover what the waiting claims lack.
-func (b *Budget) closeStalled() {
+// closeStalled closes the clients that have stalled longest, until their bytes cover what the waiting claims lack. If the sweep is
+// late, the node itself has stalled, and its transfers get another chance.
+func (b *Budget) closeStalled(late bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.sweep = nil; len(b.queue) == 0 {
 		return
 	}
-	b.scheduleSweep()
+	if b.scheduleSweep(); late {
+		return
+	}
 	lacking := b.used - min(b.usedSmall, b.reserve) - (b.limit - b.reserve)
 	for _, w := range b.queue {
 		lacking += min(w.n, b.limit/2) - w.claim.n

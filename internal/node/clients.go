@@ -105,7 +105,7 @@ func (n *Node) newHandler() (*api.Handler, error) {
 // serveHTTP begins to answer on the listeners, at first only /livez.
 func (n *Node) serveHTTP(context.Context) error {
 	n.starting = newStarting(n.cfg.Name)
-	n.http = server.New(server.Options{}, n.starting)
+	n.http = server.New(server.Options{Memory: n.deps.Memory}, n.starting)
 	var served sync.WaitGroup
 	serve := func(f func() error) {
 		served.Go(func() {

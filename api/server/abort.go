@@ -25,16 +25,6 @@ func AbortAnswer(ctx context.Context, w http.ResponseWriter) {
 	_ = c.conn.SetDeadline(past)
 }
 
-// LimitUnread keeps the kernel from taking megabytes of a request that waits. A container's limit counts those bytes. The limit lasts as
-// long as the connection, whose uploads then move about as much in a round trip as those of HTTP/2. ctx is as in Abandoned.
-func LimitUnread(ctx context.Context) {
-	if c, ok := ctx.Value(callerKey{}).(*caller); ok && c.conn != nil && ctx.Value(streamKey{}) == nil {
-		if tcp, ok := c.conn.Conn.(interface{ SetReadBuffer(int) error }); ok {
-			_ = tcp.SetReadBuffer(streamWindow)
-		}
-	}
-}
-
 // stuck reports whether a Write has been under way for stuckWrite.
 func (c *clientConn) stuck() bool {
 	since := c.writing.Load()
