@@ -21,6 +21,9 @@ func (s *Service) ReadCost(t Target) int { return t.cost(s.sizeOf(t, true), read
 // WriteCost estimates the bytes of memory that a Write of so many bytes takes. It uses the disk only if the write does so at once.
 func (s *Service) WriteCost(w *Write, bytes int) int {
 	reads := w.dependsOnRead() || w.mayReadContext() || w.IdempotencyKey != "" || w.ReturnBody || w.Strong || w.Props.Type != ""
+	if !reads && w.Props.LastWriteWins {
+		return w.cost(bytes, writeCopies)
+	}
 	stored := s.sizeOf(w.Target, reads)
 	if replaces := w.Replace || w.Delete || w.Props.LastWriteWins; replaces {
 		return w.cost(bytes, writeCopies) + w.cost(stored, readCopies)
