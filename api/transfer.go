@@ -50,11 +50,11 @@ func (d *download) flush() error {
 type upload struct {
 	budget.Client
 	body io.Reader
-	rc   *http.ResponseController
+	rc   http.ResponseController
 }
 
 func newUpload(w http.ResponseWriter, body io.Reader) *upload {
-	u := &upload{body: body, rc: http.NewResponseController(w)}
+	u := &upload{body: body, rc: *http.NewResponseController(w)}
 	u.Conn = u
 	return u
 }
@@ -70,6 +70,9 @@ func (u *upload) Read(p []byte) (int, error) {
 	}
 	return n, err
 }
+
+// Close leaves the body to net/http.
+func (*upload) Close() error { return nil }
 
 // readBody reads a value within the budget.
 func (a *api) readBody(w *recorder, r *http.Request) ([]byte, *web.Problem) {
@@ -89,7 +92,7 @@ func (a *api) readBody(w *recorder, r *http.Request) ([]byte, *web.Problem) {
 	w.memory.SetClient(&up.Client)
 	defer w.memory.SetClient(&w.download.Client)
 	watched := *r // net/http must keep its own Body
-	watched.Body = io.NopCloser(up)
+	watched.Body = up
 	return a.timeouts.ReadBody(w, &watched, a.opt.MaxValue)
 }
 
