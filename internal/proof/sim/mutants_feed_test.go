@@ -115,7 +115,7 @@ var feedRules = proofs{
 		"internal/feed/repeats.go", "!known || last != state", "PLANTED || !known || last != state",
 	}, "internal/feed TestRepeatsAreDropped"}, {mutant{
 		"feed-18-stream-remembers", "after a reset, a stream drops the states that it had sent before",
-		"api/events.go", "f.Cursor, repeats = \"\", feed.Repeats{}", "if f.Cursor = \"\"; !PLANTED {\nrepeats = feed.Repeats{}\n}",
+		"api/events.go", "\ta.forgetRepeats(&repeats)", "if !PLANTED {\na.forgetRepeats(&repeats)\n}",
 	}, "api TestAStreamDropsRepeatsAndBeginsAnew"}, {mutant{
 		"feed-18-client-repeats", "the Go client repeats states",
 		"client/changes.go", "return state == last", "return state == last && !PLANTED",
