@@ -27,7 +27,7 @@ type Coordinator struct {
 	receipts crdt.Memory // of the typed writes that this node has applied
 	samples  samples
 	owners   owners
-	sizes    *sizes
+	turns    readTurns
 
 	// A listing's read may wait for a peer's, so the two have separate budgets.
 	forPeers, forListings *budget.Budget
@@ -44,7 +44,7 @@ func New(d Deps, o Options) (*Coordinator, error) {
 	}
 	c := &Coordinator{deps: d, opt: o.withDefaults(), log: d.Log, now: d.Now}
 	c.samples.began = time.Now()
-	c.sizes, c.forPeers, c.forListings = newSizes(c.opt.Memory), budget.New(c.opt.Memory/4), budget.New(c.opt.Memory/8)
+	c.turns, c.forPeers, c.forListings = newReadTurns(c.opt.Memory), budget.New(c.opt.Memory/4), budget.New(c.opt.Memory/8)
 	if c.log == nil {
 		c.log = slog.New(slog.DiscardHandler)
 	}

@@ -10,15 +10,18 @@ import (
 	"github.com/dunlindb/dunlin/vclock"
 )
 
+func (n *testNode) size(k replica.Key, _ bool) (int, bool) {
+	c, err := n.Get(k)
+	return c.Object.Bytes(), err == nil
+}
+
 func TestSizeFollowsTheCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 4)
 		own, other := w.primaries("k")
 		for siblings := range 3 {
-			for range 2 { // read, and remembered
-				if size, known := own[0].c.Size(own[0].key("k").Bucket, "k", true); !known || size != siblings*len("teatext/plain") {
-					t.Errorf("%d siblings: %d bytes, %t", siblings, size, known)
-				}
+			if size, known := own[0].c.Size(own[0].key("k").Bucket, "k", true); !known || size != siblings*len("teatext/plain") {
+				t.Errorf("%d siblings: %d bytes, %t", siblings, size, known)
 			}
 			if _, err := w.put(own[0], PutRequest{Key: "k", Write: value("tea"), W: 3}); err != nil {
 				t.Fatal(err)

@@ -113,10 +113,10 @@ func (c *Coordinator) readGroup(ctx context.Context, reqs []GetRequest) []groupR
 
 // readOwn adds this node's copy to a read, and reports whether the read may still succeed.
 func (c *Coordinator) readOwn(r *ring.Ring, k replica.Key, read *groupRead) bool {
-	if !c.sizes.beginTurn(maxGroupPatience) {
+	if !c.turns.begin() {
 		return false
 	}
-	defer c.sizes.endTurn()
+	defer c.turns.end()
 	c.metrics.reads[peer.AtSelf].Inc()
 	if got, err := c.localCopy(r, k); err == nil && got.Object.Bytes() <= maxGrouped {
 		read.add(answerOf(got))
@@ -199,10 +199,10 @@ func (c *Coordinator) serveReads(ctx context.Context, from ring.NodeID, body []b
 	// The sender has given up by then.
 	ctx, cancel := context.WithTimeout(ctx, maxGroupPatience)
 	defer cancel()
-	if !c.sizes.beginTurn(maxGroupPatience) {
+	if !c.turns.begin() {
 		return nil, coded(context.DeadlineExceeded)
 	}
-	defer c.sizes.endTurn()
+	defer c.turns.end()
 	replies := make([]reply, len(messages))
 	for i := range messages {
 		if err := ctx.Err(); err != nil {

@@ -100,7 +100,7 @@ func newWorldOf(t testing.TB, partitions int, regions []string) *world {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n.c = c
+		n.c, c.deps.Size = c, n.size
 	}
 	t.Cleanup(w.close)
 	return w

@@ -118,6 +118,17 @@ func (c *Cache) Locate(key []byte) (at record.Location, found bool) {
 	return c.names.unpack(e.data()).Location(), true
 }
 
+// Size returns the length of a cached record's object. It does not count as a use.
+func (c *Cache) Size(key []byte) (size int, found bool) {
+	st, hash := c.stripeOf(key)
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if e := st.find(key, hash); e != nil {
+		return c.names.unpack(e.data()).Header.Size, true
+	}
+	return 0, false
+}
+
 // Keep stores a record that was read from the index after Get returned moment, unless its stripe has changed since.
 func (c *Cache) Keep(key []byte, r Record, moment uint64) {
 	st, hash := c.stripeOf(key)
