@@ -93,7 +93,9 @@ func (r *Room) ReadNext(t Target, keys []string, read func(key string) (Result, 
 	}
 	sizes := make([]int, len(keys)) // they may exceed the estimates
 	for i, key := range keys {
-		r.service.guesses.observe(t.Bucket, results[i].Bytes)
+		if errs[i] == nil {
+			r.service.guesses.observe(t.Bucket, results[i].Bytes)
+		}
 		sizes[i] = EntryBytes(key, &results[i])
 	}
 	n, err := r.fit(sizes)
