@@ -149,7 +149,8 @@ func awaitType(ctx context.Context, cluster *client.Client, bucket string, chang
 
 // Run counts the keys, asks, and drops the bucket.
 func (c *bucketRm) Run(ctx context.Context, s *streams) error {
-	cluster, err := c.connect(ctx, client.Options{Tries: 10})
+	var uncounted atomic.Bool // a request has failed, and has not said how many keys it deleted
+	cluster, err := c.connect(ctx, client.Options{Tries: 10, OnRetry: func(error) { uncounted.Store(true) }})
 	if err != nil {
 		return err
 	}
@@ -173,9 +174,15 @@ func (c *bucketRm) Run(ctx context.Context, s *streams) error {
 		return position{done.Load(), total, fmt.Sprintf("%d of %d keys", done.Load(), total)}
 	})
 	deleted, err := deleteAwaitingRoom(ctx, notes, func(before int64) (int64, error) {
-		return b.Drop(ctx, client.Drop{KeepProperties: c.KeepProperties, Progress: func(n int64) { done.Store(before + n) }})
+		n, err := b.Drop(ctx, client.Drop{KeepProperties: c.KeepProperties, Progress: func(n int64) { done.Store(before + n) }})
+		if err != nil {
+			uncounted.Store(true)
+		}
+		return n, err
 	})
-	end()
+	if end(); err == nil && uncounted.Load() {
+		deleted = max(deleted, total)
+	}
 	fmt.Fprintf(s.out, "%s deleted\n", counted(deleted, "key"))
 	switch p, refused := errors.AsType[*client.Problem](err); {
 	case refused && p.Status == 405:
