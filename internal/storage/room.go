@@ -20,8 +20,9 @@ const (
 	compactShare = 64
 	// compactFor bounds one compaction, because steady writes could keep it going.
 	compactFor = time.Minute
-	// While deletes pass, the store rests restForRoom times as long as it has worked for room.
+	// While deletes pass, the store rests restForRoom times as long as it has worked for room, and at most longestRest.
 	restForRoom = 4
+	longestRest = 10 * time.Second
 	// The logs of changes may take logsPerHeadroom times the room that is left for clients beyond logsMargin.
 	logsPerHeadroom = 8
 	logsMargin      = 16 << 20
@@ -74,7 +75,7 @@ func (s *Store) makeRoom() {
 		if err != nil && !failed && ctx.Err() == nil {
 			s.log.Warn("cannot free the room of deleted keys; check the disk, and make room on it", "op", "compact", "err", err)
 		}
-		failed, rested = err != nil, time.Now().Add(restForRoom*time.Since(begin))
+		failed, rested = err != nil, time.Now().Add(min(restForRoom*time.Since(begin), longestRest))
 	}
 }
 

@@ -69,7 +69,8 @@ func (c fullCluster) run(t *testing.T) {
 
 	full := diskUse(t, first.dir)
 	code, out, notes := runWithin(t, 5*time.Minute, nil, "bucket", "rm", "full", "--yes", "--url", first.url(""))
-	if code != 0 {
+	var had, deleted int
+	if _, err := fmt.Sscanf(out, "bucket full has %d keys\n%d keys deleted", &had, &deleted); code != 0 || err != nil || deleted < had {
 		t.Fatalf("bucket rm: exit %d: %s%s", code, out, notes)
 	}
 	for e, err := range cluster.Bucket("full").All(t.Context(), client.List{Timeout: 30 * time.Second}) {
@@ -160,4 +161,27 @@ func (c fullCluster) fill(t *testing.T, p *process) (kept []string) {
 		return nil
 	})
 	return kept
+}
+
+func TestANodeStopsOnADiskWithoutAnyRoom(t *testing.T) {
+	heavy(t)
+	f := newFlock(t, 1)
+	p := f.nodes[0]
+	ballast := smallDisk(t, p)
+	f.start(p)
+	f.ready(p)
+	want(t, 204, "PUT", p.url("/kv/b/k"), "v")
+	if err := os.WriteFile(ballast, make([]byte, diskSize), 0o600); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("filling the disk: %v", err)
+	}
+	f.signal(p, syscall.SIGINT) // the harness takes any exit code for this signal
+	if log := f.text(); strings.Contains(log, "SIGBUS") || !strings.Contains(log, "make room at") {
+		t.Error("the node does not name the full disk")
+	}
+	if err := os.Remove(ballast); err != nil {
+		t.Fatal(err)
+	}
+	f.start(p)
+	f.ready(p)
+	want(t, 200, "GET", p.url("/kv/b/k"), "")
 }

@@ -235,7 +235,7 @@ func (g *Guard) measureLocked() {
 	attrs := []any{"op", "statfs", "level", int(level), "free", free, "in_flight", g.InFlight(), "min_free", g.Mark(NoClient)}
 	switch {
 	case level > old:
-		g.opt.Logger.Error("the disk is getting full, so the node refuses writes; free space, enlarge the disk, or add nodes", attrs...)
+		g.opt.Logger.Error("the disk is getting full, so the node refuses writes; delete keys, enlarge the disk, or add nodes", attrs...)
 	case level < old:
 		g.opt.Logger.Info("the disk has more room again", attrs...)
 	}
