@@ -1,7 +1,6 @@
 package kv
 
 import (
-	"cmp"
 	"hash/maphash"
 	"sync/atomic"
 
@@ -16,11 +15,8 @@ const (
 	typedCopies = 40
 )
 
-// firstGuess is the size that a read assumes while nothing of its bucket was read. Any number of such reads may come at once.
-const firstGuess = 1 << 20
-
 // ReadCost estimates the bytes of memory that a Read of the key takes. It may use the disk.
-func (s *Service) ReadCost(t Target) int { return t.cost(s.sizeOf(t, true, firstGuess), readCopies) }
+func (s *Service) ReadCost(t Target) int { return t.cost(s.sizeOf(t, true), readCopies) }
 
 // WriteCost estimates the bytes of memory that a Write of so many bytes takes. It uses the disk only if the write does so at once.
 func (s *Service) WriteCost(w *Write, bytes int) int {
@@ -28,7 +24,7 @@ func (s *Service) WriteCost(w *Write, bytes int) int {
 	if !reads && w.Props.LastWriteWins {
 		return w.cost(bytes, writeCopies)
 	}
-	stored := s.sizeOf(w.Target, reads, 0)
+	stored := s.sizeOf(w.Target, reads)
 	if replaces := w.Replace || w.Delete || w.Props.LastWriteWins; replaces {
 		return w.cost(bytes, writeCopies) + w.cost(stored, readCopies)
 	}
@@ -42,15 +38,15 @@ func (t *Target) cost(bytes, copies int) int {
 	return bytes * copies
 }
 
-// sizeOf returns the size of this node's copy of a key, or else a guess, or else first.
-func (s *Service) sizeOf(t Target, disk bool, first int) int {
+// sizeOf returns the size of this node's copy of a key, or else a guess.
+func (s *Service) sizeOf(t Target, disk bool) int {
 	if size, known := s.size(t.Bucket, t.Key, disk); known || !disk {
 		return size
 	}
-	return cmp.Or(int(s.guesses.of(t.Bucket).Load()), first)
+	return int(s.guesses.of(t.Bucket).Load())
 }
 
-// guesses has, by the hash of a bucket, the size of the largest result that was read lately; 0: none was read.
+// guesses has, by the hash of a bucket, the size of the largest result that was read lately.
 type guesses [256]atomic.Int64
 
 var guessSeed = maphash.MakeSeed()
@@ -61,7 +57,7 @@ func (g *guesses) of(bucket string) *atomic.Int64 {
 
 // observe raises a guess at once, and lowers it slowly.
 func (g *guesses) observe(bucket string, size int) {
-	guess, size := g.of(bucket), max(size, 1)
+	guess := g.of(bucket)
 	if old := guess.Load(); old != int64(size) {
 		guess.Store(max(int64(size), old-old/16))
 	}
