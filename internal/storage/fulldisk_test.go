@@ -60,6 +60,7 @@ func TestFullDisk(t *testing.T) {
 				}
 			}
 		}
+		time.Sleep(time.Second / 2) // the store's own goroutines measure at whole seconds
 		check("free", 5)
 		free.Store(1<<30 - 1)
 		check("not measured again within a second", 5)
