@@ -41,6 +41,7 @@ type Seed struct {
 const (
 	probeInterval  = time.Second            // how often one peer is probed
 	probeTimeout   = 500 * time.Millisecond // how long a probe may take
+	refuteTimeout  = time.Second            // how long a peer may take to refute the report of its death
 	rejoinInterval = 5 * time.Second        // how often lost peers are sought, ± a fifth
 	streamTimeout  = 2 * time.Second        // one connection attempt or state exchange
 	leaveTimeout   = 2 * time.Second        // how long Stop tries to say goodbye

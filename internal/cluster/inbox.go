@@ -23,6 +23,7 @@ type batch struct {
 	bodies    map[ring.NodeID]*body
 	sightings map[ring.NodeID]sighting
 	foreign   map[ring.NodeID]nodeEvent
+	checked   []*deathReport
 }
 
 // nodeEvent is a copy of what memberlist said about a node.
@@ -94,6 +95,14 @@ func (in *inbox) sighting(s sighting) {
 
 func (in *inbox) foreign(id ring.NodeID, e nodeEvent) {
 	in.add(func(b *batch) bool { return put(b.foreign, id, e) })
+}
+
+// checked drops nothing. Only the event loop begins checks, so they cannot pile up while it is busy.
+func (in *inbox) checked(r *deathReport) {
+	in.add(func(b *batch) bool {
+		b.checked = append(b.checked, r)
+		return true
+	})
 }
 
 func (in *inbox) take() batch {
