@@ -79,8 +79,8 @@ func (s *putShell) change(ctx context.Context) (PutResult, error) {
 				return crdt.Apply(m, cur, w, &s.c.receipts)
 			},
 		}
+		s.degraded = got.Degraded
 		res, err := s.mint(ctx)
-		res.Degraded = err == nil && got.Degraded
 		if a, ok := errors.AsType[*attemptError](err); !ok || a.failure.word != peer.WordStale || try == staleTries {
 			return res, err
 		}

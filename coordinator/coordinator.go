@@ -79,3 +79,7 @@ func (c *Coordinator) name(e *ring.Epochs) func(ring.NodeID) string {
 func (c *Coordinator) scope(e *ring.Epochs, bucket, key string) vclock.Scope {
 	return vclock.Scope{Cluster: e.Base().Layout().ClusterID, Bucket: bucket, Key: key}
 }
+
+func (c *Coordinator) allKnowAttempts() bool {
+	return c.deps.KnowAttempts != nil && c.deps.KnowAttempts()
+}

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -52,6 +53,18 @@ func (s *getShell) askFallbacks(ids []ring.NodeID) {
 // answer must be down or damaged, and no replica may be left to ask.
 func (s *getShell) degraded() bool {
 	return s.askedFallbacks && s.mayDegrade && s.core.othersDownOrDamaged() && s.settled()
+}
+
+// hearsEveryone reports whether the read goes on to ask all live replicas when its quorum is out of reach.
+func (s *getShell) hearsEveryone() bool { return s.askedFallbacks || s.partial }
+
+// unlessPartial drops the error of a partial read that has only found too few replicas.
+func (s *getShell) unlessPartial(err error) error {
+	q, ok := errors.AsType[*peer.QuorumError](err)
+	if _, outdated := refuser(err); s.partial && ok && q.Cause == peer.CauseUnavailable && !q.Damaged && !outdated {
+		return nil
+	}
+	return err
 }
 
 // settled reports whether the read has no replica left to ask or to wait for.

@@ -64,7 +64,7 @@ func (c *Coordinator) PutGroup(ctx context.Context, reqs []PutRequest, done func
 		if to == c.deps.Self {
 			own = append(own, w)
 		} else {
-			m := forwardOf(ctx, e, *req)
+			m := c.forwardOf(ctx, e, *req)
 			forwards.add(to, m.encode(c.scope(e, req.Bucket, req.Key)), w)
 		}
 	}

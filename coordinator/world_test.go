@@ -101,6 +101,7 @@ func newWorldOf(t testing.TB, partitions int, regions []string) *world {
 			t.Fatal(err)
 		}
 		n.c, c.deps.Size = c, n.size
+		c.deps.KnowAttempts = c.deps.AskWhere
 	}
 	t.Cleanup(w.close)
 	return w
