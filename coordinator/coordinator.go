@@ -9,6 +9,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/budget"
 	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/peer"
+	"github.com/dunlindb/dunlin/internal/recall"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -25,6 +26,7 @@ type Coordinator struct {
 	fence    peer.Fence
 	load     load
 	receipts crdt.Memory // of the typed writes that this node has applied
+	attempts recall.Attempts
 	samples  samples
 	owners   owners
 	turns    readTurns
@@ -78,8 +80,4 @@ func (c *Coordinator) name(e *ring.Epochs) func(ring.NodeID) string {
 
 func (c *Coordinator) scope(e *ring.Epochs, bucket, key string) vclock.Scope {
 	return vclock.Scope{Cluster: e.Base().Layout().ClusterID, Bucket: bucket, Key: key}
-}
-
-func (c *Coordinator) allKnowAttempts() bool {
-	return c.deps.KnowAttempts != nil && c.deps.KnowAttempts()
 }

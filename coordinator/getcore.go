@@ -16,9 +16,10 @@ type answer struct {
 	object     vclock.Object
 	hasObject  bool
 	incomplete bool
-	behind     bool   // the replica missed writes whose hints were dropped, so it must not answer alone
-	round      uint64 // the reap round in which it was read
-	everywhere bool   // all primaries hold this, or have replaced it; asked for sessions
+	behind     bool    // the replica missed writes whose hints were dropped, so it must not answer alone
+	round      uint64  // the reap round in which it was read
+	everywhere bool    // all primaries hold this, or have replaced it; asked for sessions
+	history    history // of the request that the read names
 }
 
 // getCore decides when a read is done, and which replicas need repair. It does no I/O: getShell passes it each replica's answer.
@@ -29,7 +30,8 @@ type getCore struct {
 	// objects holds every different copy that was seen. There is nearly always one, so a map would only cost.
 	objects []digested
 	// round is the earliest reap round of any answer. A replica that is read alsoPrimary may be in a later round the second time.
-	round uint64
+	round   uint64
+	history history // the highest of any answer
 }
 
 type digested struct {
@@ -72,7 +74,7 @@ func (c *getCore) addAnswer(i int, a answer) {
 		*same = a.object
 	}
 	c.replicas[i].state, c.replicas[i].answer = acked, a
-	c.round = min(c.round, a.round)
+	c.round, c.history = min(c.round, a.round), max(c.history, a.history)
 }
 
 // object returns the copy with that digest, or nil if none was seen.

@@ -9,6 +9,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/ring"
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 // MaxGroupedObject bounds the bytes of one result of GetGroup.
@@ -56,7 +57,7 @@ func (r *groupRead) agreed() bool { return r.want > 0 && r.heard == r.want && r.
 // add counts an answer, unless it needs one of the rules of getCore.
 func (r *groupRead) add(a answer) {
 	switch {
-	case a.incomplete || a.behind || r.heard > 0 && a.digest != r.first.digest:
+	case a.incomplete || a.behind || a.history != noHistory || r.heard > 0 && a.digest != r.first.digest:
 		return
 	case r.heard == 0:
 		r.first = a
@@ -94,12 +95,12 @@ func (c *Coordinator) readGroup(ctx context.Context, reqs []GetRequest) []groupR
 		if len(chosen) < read.want {
 			continue
 		}
-		m := readMessage{epoch: r.Epoch(), bucket: k.Bucket, key: k.Key, mode: readFull}
+		m := readMessage{epoch: r.Epoch(), bucket: k.Bucket, key: k.Key, mode: readFull, request: c.forPeer(req.request)}
 		for _, id := range chosen {
 			if id != c.deps.Self {
 				c.metrics.reads[peer.LocalityOf(e, here, id)].Inc()
 				asks.add(id, m.encode(), read)
-			} else if !c.readOwn(r, k, read) {
+			} else if !c.readOwn(r, k, req.request, read) {
 				break
 			}
 			m.mode = readDigest
@@ -112,14 +113,16 @@ func (c *Coordinator) readGroup(ctx context.Context, reqs []GetRequest) []groupR
 }
 
 // readOwn adds this node's copy to a read, and reports whether the read may still succeed.
-func (c *Coordinator) readOwn(r *ring.Ring, k replica.Key, read *groupRead) bool {
+func (c *Coordinator) readOwn(r *ring.Ring, k replica.Key, request vclock.WriteID, read *groupRead) bool {
 	if !c.turns.begin() {
 		return false
 	}
 	defer c.turns.end()
 	c.metrics.reads[peer.AtSelf].Inc()
 	if got, err := c.localCopy(r, k); err == nil && got.Object.Bytes() <= maxGrouped {
-		read.add(answerOf(got))
+		a := answerOf(got)
+		a.history = c.recall(request, c.deps.Self)
+		read.add(a)
 	}
 	read.local = read.heard > 0
 	return read.local

@@ -18,10 +18,10 @@ func testScope(bucket, key string) vclock.Scope { return vclock.Scope{Bucket: bu
 func TestPutMessageRoundTrip(t *testing.T) {
 	d := vclock.Dot{Actor: vclock.Actor{Node: [16]byte{1}}, Counter: 3}
 	req := PutRequest{
-		Bucket: "b", Key: "k\x00", HasContext: true, W: 2, DW: 1, PW: 3, R: 2, Sloppy: true, ReturnBody: true,
+		Bucket: "b", Key: "k\x00", HasContext: true, W: 2, DW: 1, PW: 3, R: 2, Sloppy: true, ReturnBody: true, FirstAttempt: 66,
 		Write: vclock.Write{
 			Value: []byte("v"), ContentType: "text/plain", Deleted: true, Expiry: 77, ID: clientID(4), LastWriteWins: true, Oversize: true,
-			Context: vclock.Context{Vector: vclock.VersionVector{d}, Stamp: 9, IDs: []vclock.WriteID{clientID(5)}},
+			Context: vclock.Context{Vector: vclock.VersionVector{d}, Stamp: 9, IDs: []vclock.WriteID{clientID(5)}}, Retry: true,
 		},
 	}
 	m := putMessage{epoch: 5, budget: 1234, req: req}
@@ -68,6 +68,9 @@ func FuzzMessages(f *testing.F) {
 	f.Add(m.encode())
 	rd := readMessage{epoch: 1, bucket: "b", key: "k", mode: readUnless}
 	f.Add(rd.encode())
+	rd.request = clientID(1)
+	f.Add(rd.encode())
+	f.Add((&answer{history: alreadyReplaced}).encode())
 	p := putMessage{req: PutRequest{Bucket: "b", Key: "k"}}
 	f.Add(p.encode(testScope("b", "k")))
 	l := listReply{entries: []ListEntry{{Key: "k", All: replica.Life{Deleted: true}, Winner: replica.Life{Expiry: 5}}}, more: true}

@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -14,13 +13,11 @@ import (
 
 // Requests go through up to three nodes at once, among stalls and lost or late messages. Quorums are strict, and clocks agree. In a siblings bucket, what
 // an acknowledged write had read stays replaced, and an acknowledged value goes only by a write that had read it. Under lww, a value does not win over a
-// write that began after it was acknowledged. The one exception is that of TestAFullClockLetsAFailedAttemptReturn.
+// write that began after it was acknowledged.
 func TestRandomRetries(t *testing.T) {
 	type op struct {
 		req         PutRequest
 		saw         map[string]bool
-		sawNodeDot  map[string]bool // the value had its coordinator's dot, so the clock was full
-		failed      bool            // one of its attempts
 		began, done time.Time
 	}
 	for seed := range tier.Seeds(128) {
@@ -52,12 +49,9 @@ func TestRandomRetries(t *testing.T) {
 						if err != nil {
 							continue
 						}
-						o := &op{saw: map[string]bool{}, sawNodeDot: map[string]bool{}, began: time.Now()}
-						for _, s := range got.Object.Siblings {
-							o.saw[string(s.Value)] = true
-							if k.hasNodeDot(s) {
-								o.sawNodeDot[string(s.Value)] = true
-							}
+						o := &op{saw: map[string]bool{}, began: time.Now()}
+						for _, v := range values(got.Object) {
+							o.saw[v] = true
 						}
 						mu.Lock()
 						o.req = k.request(got.Object.Answer(time.Now().UnixMilli(), lww).Context)
@@ -72,7 +66,6 @@ func TestRandomRetries(t *testing.T) {
 								time.Sleep(time.Duration(i) * ms(400))
 								_, err := w.put(w.nodes[n(4)], o.req)
 								mu.Lock()
-								o.failed = o.failed || err != nil
 								if err == nil && o.done.IsZero() {
 									o.done = time.Now()
 								}
@@ -92,17 +85,16 @@ func TestRandomRetries(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				live, byRequestDot := map[string]bool{}, map[string]bool{}
+				live := map[string]bool{}
 				for _, s := range got.Object.Answer(time.Now().UnixMilli(), lww).Live {
-					live[string(s.Value)], byRequestDot[string(s.Value)] = true, !k.hasNodeDot(s)
+					live[string(s.Value)] = true
 				}
 				for _, o := range ops {
 					v, read := string(o.req.Write.Value), false
 					for _, p := range ops {
 						read = read || p.saw[v]
 						later := !lww && p.saw[v] || lww && !o.done.IsZero() && p.began.After(o.done.Add(time.Millisecond))
-						fullClock := !lww && o.failed && byRequestDot[v] && p.sawNodeDot[v]
-						if live[v] && later && !p.done.IsZero() && !fullClock {
+						if live[v] && later && !p.done.IsZero() {
 							t.Errorf("seed %d: %s is shown after %s", seed, v, p.req.Write.Value)
 						}
 					}
@@ -110,45 +102,6 @@ func TestRandomRetries(t *testing.T) {
 						t.Errorf("seed %d: %s is lost", seed, v)
 					}
 				}
-			}
-		})
-	}
-}
-
-// hasNodeDot reports whether a sibling has the dot of a coordinator, not that of its request.
-func (b *busyKey) hasNodeDot(s vclock.Sibling) bool {
-	return slices.ContainsFunc(b.nodes, func(n *testNode) bool { return n.id == s.Dot.Actor.Node })
-}
-
-// An attempt of x stays on c alone. Another write follows, then the retry of x, and then a write that replaces both. If the other write has
-// filled the clock, the two attempts have different dots, and the first one returns as a sibling. docs/retries.md states this limit.
-func TestAFullClockLetsAFailedAttemptReturn(t *testing.T) {
-	for updates, want := range map[int][]string{62: {"v65"}, 63: {"v64", "v66"}} {
-		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, 3)
-			defer w.close()
-			k := newBusyKey(w, false, 0)
-			a, c := k.own[0], k.own[2]
-			k.update(a, updates)
-			x := k.request(k.read(a).Context)
-			k.setFault(func(_, _ int, endpoint string) *fault {
-				if endpoint == EndpointMerge {
-					return &fault{Lost: true}
-				}
-				return nil
-			})
-			if _, err := k.put(c, x); err == nil {
-				t.Fatal("acknowledged by one replica")
-			}
-			k.cutOff(c)
-			k.update(a, 1)
-			k.send(a, x)
-			k.update(a, 1)
-			k.comesBack(c)
-			time.Sleep(time.Minute)
-			got, err := k.get(a, "k", 3)
-			if shown := slices.Sorted(slices.Values(values(got.Object))); err != nil || !slices.Equal(shown, want) {
-				t.Errorf("after %d updates the key shows %v, want %v; error: %v", updates, shown, want, err)
 			}
 		})
 	}

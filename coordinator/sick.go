@@ -63,6 +63,8 @@ func (s *getShell) readSickDisk(ctx context.Context, i int) {
 	s.c.metrics.reads[peer.AtSelf].Inc()
 	s.c.work.Go(func() {
 		got, err := s.c.localCopy(s.ring, s.key)
-		s.deliverLater(ctx, getAnswer{replica: i, answer: answerOf(got), err: err})
+		a := answerOf(got)
+		a.history = s.c.recall(s.request, s.c.deps.Self)
+		s.deliverLater(ctx, getAnswer{replica: i, answer: a, err: err})
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/proof/peernet"
+	"github.com/dunlindb/dunlin/internal/recall"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -52,6 +53,8 @@ type testNode struct {
 	merging func()      // called in a merge
 	reading func()      // called in a read
 	minting func()      // called before a mint
+
+	replaced recall.Replaced
 
 	mu          sync.Mutex
 	records     map[replica.Key]vclock.Record
@@ -101,7 +104,7 @@ func newWorldOf(t testing.TB, partitions int, regions []string) *world {
 			t.Fatal(err)
 		}
 		n.c, c.deps.Size = c, n.size
-		c.deps.KnowAttempts = c.deps.AskWhere
+		c.deps.KnowAttempts, c.deps.Replaced = c.deps.AskWhere, n.replaced.Since
 	}
 	t.Cleanup(w.close)
 	return w
@@ -278,6 +281,7 @@ func (n *testNode) Mint(ctx context.Context, k replica.Key, w vclock.Write, appl
 		n.mu.Unlock()
 		return Applied{}, err
 	}
+	n.replaced.Keep(n.records[k].Object, m.Record.Object, n.minter().Limits.Retired)
 	n.records[k] = m.Record
 	a := Applied{Object: m.Record.Object, Dot: m.Dot, Existing: m.Existing, Fsynced: !n.os, Round: n.rounds[k.Partition]}
 	n.mu.Unlock()
@@ -314,9 +318,10 @@ func (n *testNode) Merge(_ context.Context, k replica.Key, o vclock.Object, how 
 // absorb merges as the store does: it drops requests that were replaced long ago, or too many.
 func (n *testNode) absorb(r vclock.Record, o vclock.Object) vclock.Record {
 	m := n.minter()
-	r = r.Absorb(o)
-	r.Object = r.Purge(m.Now-m.Limits.Window.Milliseconds(), m.Limits.Retired)
-	return r
+	next := r.Absorb(o)
+	next.Object = next.Purge(m.Now-m.Limits.Window.Milliseconds(), m.Limits.Retired)
+	n.replaced.Keep(r.Object, next.Object, m.Limits.Retired)
+	return next
 }
 
 func (n *testNode) List(_ context.Context, q ListQuery) (out []ListEntry, more bool, err error) {

@@ -70,12 +70,7 @@ func twinShown(siblings []Sibling, i int) bool {
 // context gives a client what it needs to supersede exactly this object. Requests that were forgotten before the Unix milliseconds since
 // are left out.
 func (o Object) context(since int64) Context {
-	c := Context{Vector: o.Context}
-	for _, r := range o.Retired {
-		if r.At >= since {
-			c.IDs = append(c.IDs, r.ID)
-		}
-	}
+	c := Context{Vector: o.Context, IDs: o.ReplacedSince(since)}
 	for _, s := range o.Siblings {
 		c.Stamp = max(c.Stamp, s.Stamp)
 		if s.names(since) {

@@ -2,7 +2,6 @@ package vclock
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
 )
 
@@ -89,7 +88,8 @@ func (o Object) IsZero() bool {
 // was superseded). A sibling whose id is retired by a later write goes; its dot stays covered. Of all that was ever
 // written, the latest by its stamp cannot go by that: so two writes that retire each other's ids are never both lost.
 //
-// Merge is commutative, associative and idempotent.
+// Merge is commutative, associative and idempotent. One case depends on the order: a retried request was replaced, and has two
+// further copies with one dot, from before and after that. The later copy then stays or goes, and replicas still converge.
 func Merge(a, b Object) Object {
 	if len(b.Context) == 0 && len(b.Retired) == 0 {
 		return a
@@ -139,39 +139,6 @@ func mergeSiblings(a, b Object) []Sibling {
 	return out
 }
 
-func mergeRetired(a, b []Retired) []Retired {
-	if len(a) == 0 {
-		return b
-	}
-	if len(b) == 0 {
-		return a
-	}
-	return latestNotes(slices.Concat(a, b))
-}
-
-// latestNotes sorts notes by their ids, and leaves out all but the latest of each.
-func latestNotes(all []Retired) []Retired {
-	// Of equal ids the latest note stays: every order of merging gives the same.
-	slices.SortFunc(all, func(x, y Retired) int {
-		return cmp.Or(x.ID.Compare(y.ID), cmp.Compare(y.At, x.At))
-	})
-	return slices.CompactFunc(all, func(x, y Retired) bool { return x.ID == y.ID })
-}
-
-// dropRetired returns the siblings without those that the retired ids tell to be superseded. It changes them in place.
-//
-// A write by its request's own dot goes only with that dot. Its copies have different stamps, and a retired id could be
-// later than one and earlier than the other: what is left would depend on the order of merging.
-func dropRetired(siblings []Sibling, retired []Retired) []Sibling {
-	if len(retired) == 0 {
-		return siblings
-	}
-	return slices.DeleteFunc(siblings, func(s Sibling) bool {
-		i, found := slices.BinarySearchFunc(retired, s.ID, func(r Retired, id WriteID) int { return r.ID.Compare(id) })
-		return found && s.ID.Client && s.Dot.Actor.Node != requestNode && s.Stamp.Millis() < retired[i].At
-	})
-}
-
 // Equal reports whether a and b are the same replicated state. Retired ids, which replicas purge by their own
 // clocks, do not count.
 func (o Object) Equal(p Object) bool {
@@ -195,30 +162,4 @@ func (o Object) Bytes() int {
 		n += len(s.Value) + len(s.ContentType)
 	}
 	return n
-}
-
-// Purge drops retired ids noted before the Unix milliseconds cutoff, and of the others all but the latest keep. It
-// is local housekeeping, no part of Merge: a replica that purges later hands the id on once more, harmlessly. Dates more than 25 hours
-// after cutoff come from a clock that was wrong, and count as the oldest.
-func (o Object) Purge(cutoff int64, keep int) Object {
-	old := func(r Retired) bool { return r.At < cutoff }
-	if len(o.Retired) <= keep && !slices.ContainsFunc(o.Retired, old) {
-		return o
-	}
-	left := slices.DeleteFunc(slices.Clone(o.Retired), old)
-	if len(left) > keep {
-		wrong := func(r Retired) int { // such notes would push out all others until their date has come
-			if r.At-(RetryWindow+maxAhead).Milliseconds() > cutoff {
-				return 1
-			}
-			return 0
-		}
-		slices.SortFunc(left, func(x, y Retired) int {
-			return cmp.Or(cmp.Compare(wrong(x), wrong(y)), cmp.Compare(y.At, x.At), x.ID.Compare(y.ID))
-		})
-		left = left[:keep]
-		slices.SortFunc(left, func(x, y Retired) int { return x.ID.Compare(y.ID) })
-	}
-	o.Retired = left
-	return o
 }

@@ -1,5 +1,7 @@
 package vclock
 
+import "slices"
+
 // Pruned returns the object without births that nothing in it needs: those that are no sibling's, where the same node has
 // begun a later one. Every start of a node begins new births, so without this a key that is written for years would come
 // to its limit of entries. It depends on the object alone, so that replicas which hold the same prune the same; o is
@@ -19,6 +21,9 @@ func (o Object) Pruned() Object {
 		}
 	}
 	o.Context = kept
+	if slices.ContainsFunc(o.Retired, Retired.isPin) { // by that proof, no node holds another copy of a retried request
+		o.Retired = slices.DeleteFunc(slices.Clone(o.Retired), Retired.isPin)
+	}
 	return o
 }
 

@@ -44,6 +44,7 @@ func (o Object) MayLackNotes() bool { return len(o.Retired) >= shortNotes }
 // recentIDs returns those of ids that belong to one of the latest siblings or notes.
 func (o Object) recentIDs(ids []WriteID) []WriteID {
 	notes := slices.SortedStableFunc(slices.Values(o.Retired), func(x, y Retired) int { return cmp.Compare(y.At, x.At) })
+	notes = slices.DeleteFunc(notes, Retired.isPin)
 	notes = notes[:min(len(notes), shortNotes)]
 	siblings := slices.DeleteFunc(slices.Clone(o.Siblings), func(s Sibling) bool { return !slices.Contains(ids, s.ID) })
 	slices.SortStableFunc(siblings, func(x, y Sibling) int { return cmp.Compare(y.Stamp, x.Stamp) })

@@ -122,7 +122,8 @@ func (o *op) levelFor(e *entry, next vclock.Object) diskguard.Level {
 // No retry of those is promised any more, and their notes would keep the tombstone from being reaped for an hour.
 func withoutLateNotes(before, after vclock.Object, since int64) vclock.Object {
 	after.Retired = slices.DeleteFunc(slices.Clone(after.Retired), func(r vclock.Retired) bool {
-		return slices.ContainsFunc(before.Siblings, func(s vclock.Sibling) bool { return s.ID == r.ID && s.Stamp.Millis() < since })
+		return !before.Lasts(r) &&
+			slices.ContainsFunc(before.Siblings, func(s vclock.Sibling) bool { return s.ID == r.ID && s.Stamp.Millis() < since })
 	})
 	return after
 }

@@ -54,6 +54,7 @@ var floors = map[string]int{
 	"internal/session":          2, // pure: what a client has seen
 	"internal/crdt":             2, // pure: values that merge by themselves
 	"internal/register":         2, // pure: one key of a strong bucket
+	"internal/recall":           2,
 	"internal/replica":          2, // what replicas hold and say: the words of the floors above
 	"internal/peer":             2, // what any protocol needs to call other nodes
 	"internal/quorum":           2, // pure: r and w

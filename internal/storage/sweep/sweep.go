@@ -80,14 +80,14 @@ func (r Rules) dropValues(o vclock.Object) (vclock.Object, bool) {
 
 // notesDue returns when all notes of o are old, if dropping them is worth a write. The reaper takes a record that is over by then.
 func (r Rules) notesDue(o vclock.Object) agenda.Due {
-	if len(o.Retired) < leastNotes {
-		return agenda.Never
-	}
 	var end int64
-	for i := range o.Retired {
-		end = max(end, o.Retired[i].At+r.Window+1)
+	notes := 0
+	for _, note := range o.Retired {
+		if !o.Lasts(note) {
+			end, notes = max(end, note.At+r.Window+1), notes+1
+		}
 	}
-	if record.LifeOf(o.Siblings).Over(end) {
+	if notes < leastNotes || record.LifeOf(o.Siblings).Over(end) {
 		return agenda.Never
 	}
 	return agenda.Due(end)
