@@ -70,7 +70,7 @@ func (c *candidates) full() bool { return len(c.found) == c.limit || c.keyRoom <
 func (c *candidates) visit(key []byte, e index.Entry) agenda.Due {
 	s := c.s
 	h, _, err := record.Decode(key, e.Value)
-	due, prune := duesOf(h).reap, h.Worn && mayPrune(h) && h.Size <= c.pruneRoom
+	due, prune := duesOf(h).reap, h.Worn && mayPrune(h) && !h.Life.Over(c.now) && h.Size <= c.pruneRoom
 	if err != nil || h.Incomplete || !prune && !h.Life.Over(c.now) {
 		return due
 	}
@@ -83,16 +83,19 @@ func (c *candidates) visit(key []byte, e index.Entry) agenda.Due {
 		s.noteCorrupt(k, &err)
 		return due
 	}
+	digest := h.Digest
 	stored, err := record.DecodeObject(encoded)
 	switch o := s.dated(stored, c.now, e.Version); {
 	case err != nil:
 		return due
-	case prune && !manyUnneeded(o):
-		return agenda.Never // only a write can change that
-	case prune && !worthPruning(o, c.now):
+	case prune && !worthPruning(o):
+		h.Worn = false // only a write can change that
+		return s.reapDue(h, stored, c.now)
+	case prune && !rested(o, c.now):
 		return due
 	case prune:
 		c.pruneRoom -= h.Size
+		digest = pruneDigest(h)
 	case !s.aged(o, c.now, c.minAge):
 		return s.reapDue(h, stored, c.now)
 	default:
@@ -100,7 +103,7 @@ func (c *candidates) visit(key []byte, e index.Entry) agenda.Due {
 	}
 	if c.keyRoom -= len(k.Bucket) + len(k.Key); c.keyRoom >= 0 {
 		k.Partition = c.p
-		c.found = append(c.found, replica.Statement{Key: k, Digest: h.Digest})
+		c.found = append(c.found, replica.Statement{Key: k, Digest: digest})
 	}
 	return due
 }

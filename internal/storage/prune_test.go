@@ -55,11 +55,11 @@ func TestBirthsArePruned(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := fmt.Sprint(names(found)); got != "[changes hinted long]" { // "own" was just written
+	if got := fmt.Sprint(names(found)); got != "[changes expiring hinted long]" { // "own" was just written
 		t.Errorf("candidates %s", got)
 	}
 	found, _, err = s.Candidates(t.Context(), 1, 0, time.Now().Add(2*pruneAge), time.Minute)
-	if got := fmt.Sprint(names(found)); err != nil || got != "[changes hinted long own]" {
+	if got := fmt.Sprint(names(found)); err != nil || got != "[changes expiring hinted long own]" {
 		t.Errorf("candidates %s, %v", got, err)
 	}
 
@@ -97,6 +97,45 @@ func TestBirthsArePruned(t *testing.T) {
 	}
 	if len(s.Removing(1)) != 0 {
 		t.Error("keys stay under removal")
+	}
+}
+
+// A value that expires is pruned while it lives, and removed afterwards. A statement for the one never does the other.
+func TestAnExpiringValueIsPrunedAndThenRemoved(t *testing.T) {
+	s, _ := openTest(t, t.TempDir(), Options{Partitions: 2})
+	k, o := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, worn("kept", 60)
+	o.Siblings[0].Expiry = time.Now().Add(time.Hour).UnixMilli()
+	ack, err := s.Merge(t.Context(), k, o, replica.MergeOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	candidates := func(after time.Duration, want int) []replica.Statement {
+		t.Helper()
+		found, _, err := s.Candidates(t.Context(), 1, 0, time.Now().Add(after), time.Minute)
+		if err != nil || len(found) != want {
+			t.Fatalf("after %v: %v, %v", after, found, err)
+		}
+		return found
+	}
+	found := candidates(0, 1)
+	if found[0].Digest == ack.Digest {
+		t.Fatal("an earlier release would remove the value by this statement")
+	}
+	if !enter(t, s, 1, 5, true, found...)[0] {
+		t.Fatal("not confirmed")
+	}
+	for range 2 {
+		if _, err := s.Remove(t.Context(), 1, 5, found); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got := get(t, s, k)
+	if !got.Record.Equal(o.Pruned()) {
+		t.Errorf("%+v", got)
+	}
+	candidates(time.Minute, 0)
+	if candidates(2*time.Hour, 1)[0].Digest != got.Digest {
+		t.Error("the expired value is no candidate for removal")
 	}
 }
 

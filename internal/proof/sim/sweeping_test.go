@@ -162,7 +162,8 @@ func TestAKeyAtRestGetsSmall(t *testing.T) {
 	tier.Heavy(t)
 	inWard(t, 3, func(w ward) {
 		w.must(w.makeBucket("lww", `{"conflict":"lww"}`))
-		paths, value := []string{"/kv/siblings/k", "/kv/lww/k", "/kv/sick-strong/k"}, strings.Repeat("v", 100)
+		w.must(w.makeBucket("expiring", `{"ttl":"24h"}`))
+		paths, value := []string{"/kv/siblings/k", "/kv/lww/k", "/kv/sick-strong/k", "/kv/expiring/k"}, strings.Repeat("v", 100)
 		versions := func() (all string) {
 			for _, path := range paths {
 				_, h, body := w.sendWith(w.members[1], "GET", path, "", http.Header{})
@@ -170,18 +171,18 @@ func TestAKeyAtRestGetsSmall(t *testing.T) {
 			}
 			return all
 		}
-		for i := range 300 {
-			w.putOnce(paths[i%3]+"?replace=true", value, fmt.Sprint(i))
+		for i := range 400 {
+			w.putOnce(paths[i%4]+"?replace=true", value, fmt.Sprint(i))
 		}
 		before := versions()
 		time.Sleep(58 * time.Minute)
-		for i := 270; i < 273; i++ {
-			if !w.putOnce(paths[i%3]+"?replace=true", value, fmt.Sprint(i)) {
-				t.Errorf("%s has forgotten a request within its hour", paths[i%3])
+		for i := 360; i < 364; i++ {
+			if !w.putOnce(paths[i%4]+"?replace=true", value, fmt.Sprint(i)) {
+				t.Errorf("%s has forgotten a request within its hour", paths[i%4])
 			}
 		}
 		time.Sleep(4 * time.Minute)
-		size := w.sum("dunlin_storage_data_bytes", w.members...) / 9
+		size := w.sum("dunlin_storage_data_bytes", w.members...) / 12
 		if t.Logf("%.0f bytes a record", size); size > 400 || versions() != before {
 			t.Errorf("the keys were %s, and are %s", before, versions())
 		}
