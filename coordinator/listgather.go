@@ -74,7 +74,8 @@ func (c *coverage) fail(cause peer.Cause, refused []peer.ReplicaOutcome, reason 
 
 // gather asks each live member that counts for its share of a page. It returns once every partition has its quorum.
 //
-// A member with a sick disk answers at once, but lacks the latest writes. So its answer counts only after those of all other members.
+// A member that has a sick disk, or has just returned, answers at once, but lacks the latest writes. So its answer counts only after those
+// of all other members.
 func (c *Coordinator) gather(ctx context.Context, e *ring.Epochs, q ListQuery, need quorum.Read) ([]listReply, error) {
 	r := e.Reading()
 	cover := c.newCoverage(r, q.Bucket, need)
@@ -92,7 +93,7 @@ func (c *Coordinator) gather(ctx context.Context, e *ring.Epochs, q ListQuery, n
 			continue
 		}
 		results := ofSound
-		if asked++; c.peers.Sick(m.ID) {
+		if asked++; c.peers.MayLag(m.ID) {
 			results, sick = ofSick, sick+1
 		}
 		share := q

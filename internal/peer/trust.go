@@ -46,6 +46,13 @@ func (d *Detector) handicap(id ring.NodeID) time.Duration {
 // Trusted reports whether a node is neither sick nor shaky.
 func (d *Detector) Trusted(id ring.NodeID) bool { return d.handicap(id) == 0 }
 
+// MayLag reports whether stand-ins may hold writes that a node lacks: this node does not trust it, or the members rank it behind this node.
+// The ranks are compared because a member that was cut off accuses all others.
+func (d *Detector) MayLag(id ring.NodeID) bool {
+	ranks := d.standings.Load().ranks
+	return !d.Trusted(id) || ranks[id] > ranks[d.opt.Self]
+}
+
 // ByRank returns the nodes in their order, but the shaky ones later and the sick ones last. Unlike Nearest, it gives all members the same
 // order, so they choose the same coordinator. It does not change ids.
 func (d *Detector) ByRank(ids []ring.NodeID) []ring.NodeID {
