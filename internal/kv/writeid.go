@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -32,10 +33,11 @@ const maxAttemptAge = 10 * time.Minute
 // A proxy that resends the request resends the date, too.
 func (p *plain) firstAttempt(w *Write) int64 {
 	const length = 36
-	if !p.lastWriteWins || len(w.IdempotencyKey) < length {
+	key := strings.TrimPrefix(w.IdempotencyKey, `"`) // some libraries send the header as a quoted string
+	if !p.lastWriteWins || len(key) < length {
 		return 0
 	}
-	id, err := uuid.Parse(w.IdempotencyKey[:length])
+	id, err := uuid.Parse(key[:length])
 	if err != nil || id.Version() != 7 || id.Variant() != uuid.RFC4122 {
 		return 0
 	}
