@@ -115,7 +115,7 @@ func New(d Deps) (*Registry, error) {
 	node := spread.Deps{Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Members: d.Members, Log: d.Log}
 	table, err := spread.New(node, spread.Kind[record]{
 		What: "bucket properties", Stored: metaPrefix, Endpoints: "buckets.", Most: maxKnown, Parse: parseRecord, Merge: newest,
-		Downgrade: withoutChanges, StoredWhole: wholePrefix,
+		Extensions: []spread.Extension[record]{{Without: withoutChanges, Stored: wholePrefix}},
 		Changed: func(all map[string]record) {
 			d.tellFollowed(all)
 			confirmed.follow(all)

@@ -3,25 +3,60 @@ package spread
 import (
 	"bytes"
 	"fmt"
+	"maps"
+	"slices"
 )
 
-// load returns the records on the disk. It notes as unsaved those of which the previous release would read a stale part.
+// Extension is an addition to a record. A record that uses it is stored both with and without it, so that a node can go back.
+type Extension[R any] struct {
+	// Without returns the record without the addition, by the rules of Kind.For.
+	Without func(R) R
+	// Stored begins the names of records with the addition. It must not begin with another prefix of the Kind.
+	Stored string
+}
+
+// storedForm is a record as one release reads it, with the prefix under which that release looks for it.
+type storedForm struct {
+	prefix string
+	value  []byte
+}
+
+// storedForms returns what the disk must hold of a record, the whole record first.
+func (t *Table[R]) storedForms(r R) (forms []storedForm) {
+	value := r.Bytes()
+	for _, x := range slices.Backward(t.kind.Extensions) {
+		r = x.Without(r)
+		if part := r.Bytes(); !bytes.Equal(part, value) {
+			forms, value = append(forms, storedForm{x.Stored, value}), part
+		}
+	}
+	return append(forms, storedForm{t.kind.Stored, value})
+}
+
+// load returns the records on the disk. It notes as unsaved those of which an earlier release would read a stale part.
 func (t *Table[R]) load() (map[string]R, error) {
 	records, err := t.loadPrefix(t.kind.Stored)
-	if err != nil || t.kind.Downgrade == nil {
+	if err != nil || len(t.kind.Extensions) == 0 {
 		return records, err
 	}
-	wholes, err := t.loadPrefix(t.kind.StoredWhole)
-	if err != nil {
-		return nil, err
-	}
-	for name, r := range wholes {
-		part, known := records[name]
-		if known { // it is the newer one if a later record needed no whole copy, or if the previous release has stored it
-			r = t.kind.Merge(part, r)
+	byPrefix := map[string]map[string]R{t.kind.Stored: maps.Clone(records)}
+	for _, x := range t.kind.Extensions {
+		if byPrefix[x.Stored], err = t.loadPrefix(x.Stored); err != nil {
+			return nil, err
 		}
-		if records[name] = r; !known || !bytes.Equal(part.Bytes(), t.kind.Downgrade(r).Bytes()) {
-			t.unsaved[name] = true
+		for name, r := range byPrefix[x.Stored] {
+			// The part is the newer one if a later record did not use the extension, or if an earlier release has stored it.
+			if part, known := records[name]; known {
+				r = t.kind.Merge(part, r)
+			}
+			records[name] = r
+		}
+	}
+	for name, r := range records {
+		for _, form := range t.storedForms(r) {
+			if stored, known := byPrefix[form.prefix][name]; !known || !bytes.Equal(stored.Bytes(), form.value) {
+				t.unsaved[name] = true
+			}
 		}
 	}
 	return records, nil
@@ -48,25 +83,20 @@ func (t *Table[R]) loadPrefix(prefix string) (map[string]R, error) {
 
 // save puts a record on the disk. changing is held.
 //
-// If the record needs two writes, the whole copy goes first, and decides the outcome. In the other order, a crash would leave the new
-// version without some of its fields. If the second write fails, saveAgain repeats it.
+// If the record needs several writes, the whole record goes first, and decides the outcome. In another order, a crash would leave the
+// new version without some of its fields. If a later write fails, saveAgain repeats it.
 func (t *Table[R]) save(r R) error {
-	name, whole := r.Name(), r.Bytes()
-	prefix, part := t.kind.Stored, whole
-	if t.kind.Downgrade != nil {
-		part = t.kind.Downgrade(r).Bytes()
-	}
-	twice := !bytes.Equal(part, whole)
-	if twice {
-		prefix = t.kind.StoredWhole
-	}
+	name, forms := r.Name(), t.storedForms(r)
 	t.unsaved[name] = true
-	if err := t.deps.Store.PutMeta(prefix+name, whole); err != nil {
+	if err := t.deps.Store.PutMeta(forms[0].prefix+name, forms[0].value); err != nil {
 		return fmt.Errorf("storing the %s of %s: %w", t.kind.What, name, err)
 	}
-	if !twice || t.deps.Store.PutMeta(t.kind.Stored+name, part) == nil {
-		delete(t.unsaved, name)
+	for _, form := range forms[1:] {
+		if t.deps.Store.PutMeta(form.prefix+name, form.value) != nil {
+			return nil
+		}
 	}
+	delete(t.unsaved, name)
 	return nil
 }
 

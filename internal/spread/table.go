@@ -83,10 +83,8 @@ type Kind[R any] struct {
 	// For returns what a peer with an older program can read of a record. It has the same version, and Merge prefers the whole record,
 	// whose Identity is another. Nil: all can read all.
 	For func(peer ring.NodeID, r R) R
-	// Downgrade returns what the previous release can read of a record, with the same rules as For. Only that part is stored under
-	// Stored, so that a node can go back. A record with more is also stored whole, under StoredWhole. Nil: that release can read all.
-	Downgrade   func(R) R
-	StoredWhole string // must not begin with Stored
+	// Extensions are the additions to the record that earlier releases cannot read from the disk, the oldest first.
+	Extensions []Extension[R]
 	// Changed is called with all records before readers see them, and before New returns. Nil: nobody wants to know.
 	Changed func(map[string]R)
 }
