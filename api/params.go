@@ -69,7 +69,7 @@ func (a *api) reading(q web.Query, props buckets.Properties, n replicas) (c read
 	if c.PR, p = n.primaries(q, "pr", c.R); p != nil {
 		return c, p
 	}
-	if c.Sloppy, p = q.Boolean("sloppy", true); p != nil {
+	if c.Sloppy, p = q.Boolean("sloppy", !props.Strict); p != nil {
 		return c, p
 	}
 	if c.NoType, p = ignoresType(q); p != nil {
@@ -107,7 +107,7 @@ func (a *api) writing(q web.Query, props buckets.Properties, n replicas) (c writ
 	if c.R, p = n.quorum(q, "r", props.R, a.opt.R); p != nil {
 		return c, p
 	}
-	if c.Sloppy, p = q.Boolean("sloppy", true); p != nil {
+	if c.Sloppy, p = q.Boolean("sloppy", !props.Strict); p != nil {
 		return c, p
 	}
 	if c.ReturnBody, p = q.Boolean("returnbody", false); p != nil {

@@ -94,7 +94,8 @@ func TestRoutesRefuseUnknownParameters(t *testing.T) {
 func TestEveryPropertyIsServed(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.want(200, "PUT", "/buckets/lww", `{"conflict":"lww"}`) // it excludes a type
-	answer := w.want(200, "PUT", "/buckets/b", `{"r":1,"w":1,"type":"set","ttl":"24h","session":true,"changes":"2h"}`).Body.Bytes()
+	const all = `{"r":1,"w":1,"type":"set","ttl":"24h","session":true,"changes":"2h","sloppy":false}`
+	answer := w.want(200, "PUT", "/buckets/b", all).Body.Bytes()
 	properties := reflect.ValueOf(w.Buckets.Get("b"))
 	for i := range properties.NumField() {
 		if properties.Field(i).IsZero() && reflect.ValueOf(w.Buckets.Get("lww")).Field(i).IsZero() {

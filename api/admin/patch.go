@@ -42,6 +42,7 @@ func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, to placem
 		}
 		replicas = a.inAllRegions(*to.n)
 	}
+	var sloppy *bool // nil: not named, or null
 	for name, value := range fields {
 		var p *web.Problem
 		switch name {
@@ -62,6 +63,11 @@ func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, to placem
 			if err := json.Unmarshal(value, c.Session); err != nil { // null: the default, which is false
 				p = web.BadParameter(name, "session is true or false")
 			}
+		case "sloppy":
+			if err := json.Unmarshal(value, &sloppy); err != nil {
+				p = web.BadParameter(name, "sloppy is true or false")
+			}
+			c.Strict = new(sloppy != nil && !*sloppy)
 		case "consistency":
 			to.strong, p = consistencyProperty(value, newest.Strong(bucket))
 		case "n":
@@ -71,13 +77,15 @@ func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, to placem
 				p = web.BadParameter(name, "the body names another bucket than the path")
 			}
 		default:
-			p = web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown property %q; there are r, w, consistency, conflict, type, ttl, changes, session and n", web.Shorten(name)))
+			p = web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown property %q; there are r, w, sloppy, consistency, conflict, type, ttl, changes, session and n", web.Shorten(name)))
 		}
 		if p != nil {
 			return c, to, p
 		}
 	}
 	switch {
+	case sloppy != nil && *sloppy && (to.strong || newest.Strong(bucket)):
+		p = web.BadParameter("sloppy", `a strong bucket uses no fallbacks, so it cannot have sloppy=true; send "sloppy":null`)
 	case newest.Strong(bucket):
 		p = fitsStrong(c, buckets.Properties{}) // it ignores what was set while it became strong
 	case to.strong:

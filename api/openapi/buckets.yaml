@@ -91,6 +91,7 @@ components:
         w: {$ref: '#/components/schemas/Quorum'}
         conflict: {type: string, enum: [siblings, lww]}
         ttl: {type: [string, 'null'], description: 'The lifetime of values. null: they stay.'}
+        sloppy: {type: boolean, description: Shown only if it was set to false}
         session: {type: boolean}
         type: {type: string, enum: [counter, set, document]}
         changes: {type: string, description: How long followers can catch up}
@@ -108,6 +109,7 @@ components:
         n: {type: [integer, 'null'], minimum: 1, maximum: 15, description: Replicas of each key. A new n is a change of the members.}
         r: {type: [string, 'null'], description: The default of the parameter `r`}
         w: {type: [string, 'null'], description: The default of the parameter `w`}
+        sloppy: {type: [boolean, 'null'], description: The default of the parameter `sloppy`. A strong bucket refuses true.}
         conflict: {type: [string, 'null'], description: '`siblings`, or `lww`: the latest write wins.'}
         ttl: {type: [string, 'null'], description: 'The lifetime of values, from 1ms to ten years'}
         session: {type: [boolean, 'null'], description: Each client has a session without asking for it.}

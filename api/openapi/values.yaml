@@ -29,7 +29,7 @@ components:
     sloppy:
       name: sloppy
       in: query
-      description: Whether fallbacks stand in for primaries that are down. They do by default, except in strong buckets.
+      description: Whether fallbacks stand in for primaries that are down. The default is the bucket's, else true. A strong bucket refuses true.
       schema: {type: boolean}
     trace:
       name: trace

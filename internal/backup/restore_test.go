@@ -317,3 +317,24 @@ func TestABucketIsNotEmptyIfOneReplicaHoldsAKey(t *testing.T) {
 		t.Errorf("the bucket was given %v", res.Buckets[0].Set)
 	}
 }
+
+func TestStrictQuorumsAreRestored(t *testing.T) {
+	from, to := testnode.Start(t), testnode.Start(t)
+	put(t, configure(t, from, "orders", client.Properties{"sloppy": false}), "k", "v", client.Write{})
+	put(t, configure(t, from, "carts", client.Properties{"sloppy": true}), "k", "v", client.Write{})
+	saved := save(t, from)
+	mustRestore(t, to, saved, RestoreOptions{})
+	for bucket, want := range map[string]any{"orders": false, "carts": nil} {
+		if got := must(to.Bucket(bucket).Properties(t.Context())); got["sloppy"] != want {
+			t.Errorf("%s has %v", bucket, got)
+		}
+	}
+	res, _, err := restore(t, to, saved, RestoreOptions{Buckets: []string{"orders"}, Into: "carts", Existing: Replace})
+	if err != nil || !strings.Contains(shortfalls(res), "dunlin bucket set carts sloppy=false") {
+		t.Errorf("into a sloppy bucket with keys: %v, %s", err, shortfalls(res))
+	}
+	mustRestore(t, to, saved, RestoreOptions{Buckets: []string{"carts"}, Into: "orders", Existing: Replace})
+	if got := must(to.Bucket("orders").Properties(t.Context())); got["sloppy"] != false {
+		t.Errorf("a backup without the property has reset it: %v", got)
+	}
+}

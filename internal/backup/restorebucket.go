@@ -31,7 +31,9 @@ func (t *target) strong() bool { return t.have["consistency"] == "strong" }
 
 // fixedDefaults are the same in every cluster. So a backup without one of these properties says that the bucket had the default.
 // The defaults of n, r and w are those of the new cluster.
-var fixedDefaults = client.Properties{"conflict": "siblings", "ttl": nil, "session": nil, "type": nil, "changes": nil, "consistency": nil}
+var fixedDefaults = client.Properties{
+	"conflict": "siblings", "ttl": nil, "session": nil, "type": nil, "changes": nil, "consistency": nil, "sloppy": nil,
+}
 
 // differences returns the properties of the backup that the bucket does not have. nil stands for none.
 func (t *target) differences() client.Properties {

@@ -29,6 +29,9 @@ const goldenType = "9a03a16201c41001000000000000000000000000000000a131a0c200c2a3
 // goldenChanges is a record of version 4.
 const goldenChanges = "9b04a16201c41001000000000000000000000000000000a131a0c200c2a3736574ce006ddd00"
 
+// goldenStrict is a record of version 5.
+const goldenStrict = "9c05a16201c41001000000000000000000000000000000a131a0c200c2a3736574ce006ddd00c3"
+
 func TestGoldenRecord(t *testing.T) {
 	want := record{"carts", Properties{
 		R: "2", W: "quorum", LastWriteWins: true, TTL: 24 * time.Hour,
@@ -83,7 +86,7 @@ func TestMessagesStay(t *testing.T) {
 // A property that a record leaves out is lost when a node restarts, and never reaches another node.
 func TestEveryPropertyIsStored(t *testing.T) {
 	want := record{"b", Properties{R: "1", W: "all", LastWriteWins: true, TTL: time.Hour, Session: true, Version: Version{Stamp: 1, Node: ring.NodeID{1}}}}
-	want.Changes = MinChanges
+	want.Changes, want.Strict = MinChanges, true
 	typed := want
 	typed.LastWriteWins, typed.Type = false, crdt.Document // they exclude each other
 	properties := reflect.ValueOf(want.Properties)
@@ -120,8 +123,12 @@ func TestRecordsOfOtherVersions(t *testing.T) {
 	if got := hex.EncodeToString(plain.Bytes()); got != goldenChanges {
 		t.Errorf("with changes: %s", got)
 	}
+	plain.Strict = true
+	if got := hex.EncodeToString(plain.Bytes()); got != goldenStrict {
+		t.Errorf("with strict quorums: %s", got)
+	}
 	later := append(plain.Bytes(), 0xc3)
-	later[0], later[1] = 0x9c, 5
+	later[0], later[1] = 0x9d, 6
 	if r, err := parseRecord(later); err == nil {
 		t.Errorf("a later version is read as %+v", r)
 	}
@@ -129,6 +136,7 @@ func TestRecordsOfOtherVersions(t *testing.T) {
 
 func TestNewPropertiesWaitForAllMembers(t *testing.T) {
 	patches := map[Feature]Patch{Sessions: {Session: new(true)}, Types: {Type: new("set")}, Feeds: {Changes: new(MinChanges)}}
+	patches[StrictQuorums] = Patch{Strict: new(true)}
 	for feature, patch := range patches {
 		older := map[Feature][]ring.NodeID{feature: {{3}, {2}}}
 		d := testnet.New(1).Deps(1)
@@ -143,7 +151,8 @@ func TestNewPropertiesWaitForAllMembers(t *testing.T) {
 		if _, err := g.Set(t.Context(), "b", patch); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "n2, n3") || len(g.Names()) > 0 {
 			t.Errorf("%s with older members: %v", feature, err)
 		}
-		if _, err := g.Set(t.Context(), "b", Patch{Session: new(false), Type: new(""), Changes: new(time.Duration)}); err != nil {
+		off := Patch{Session: new(false), Type: new(""), Changes: new(time.Duration), Strict: new(false)}
+		if _, err := g.Set(t.Context(), "b", off); err != nil {
 			t.Errorf("%s switched off: %v", feature, err)
 		}
 		clear(older)
@@ -172,22 +181,24 @@ func TestNewPropertiesLeaveAnOlderProgramTheRest(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.Serve(1, present.Handlers())
-	patch := Patch{Session: new(true), Type: new("set"), R: new("all"), Changes: new(MaxChanges)}
+	patch := Patch{Session: new(true), Type: new("set"), R: new("all"), Changes: new(MaxChanges), Strict: new(true)}
 	if missing, err := present.Set(t.Context(), "b", patch); err != nil || len(missing) > 0 {
 		t.Fatalf("missing %v, %v", missing, err)
 	}
 	w.Disk(2).Data = map[string][]byte{} // the older program cannot read what the present one had stored
-	for _, lacks = range [][]Feature{{Sessions, Types, Feeds}, {Types, Feeds}, {Feeds}, nil} {
+	features := []Feature{Sessions, Types, Feeds, StrictQuorums}
+	for known := range len(features) + 1 {
+		lacks = features[known:]
 		w.restart(2)
 		w.node(2).Sync(t.Context())
 		if got := w.node(2).Get("b"); got.R != "all" || got.Session == slices.Contains(lacks, Sessions) || (got.Type == "") != slices.Contains(lacks, Types) {
 			t.Errorf("a member without %v has %+v", lacks, got)
 		}
-		if got := w.node(2).Get("b"); (got.Changes == 0) != slices.Contains(lacks, Feeds) {
+		if got := w.node(2).Get("b"); (got.Changes == 0) != slices.Contains(lacks, Feeds) || got.Strict == slices.Contains(lacks, StrictQuorums) {
 			t.Errorf("a member without %v has %+v", lacks, got)
 		}
 		present.Sync(t.Context())
-		if got := present.Get("b"); !got.Session || got.Changes == 0 || got.Type != crdt.Set {
+		if got := present.Get("b"); !got.Session || !got.Strict || got.Changes == 0 || got.Type != crdt.Set {
 			t.Errorf("beside a member without %v, the others have %+v", lacks, got)
 		}
 	}

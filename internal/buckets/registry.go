@@ -49,10 +49,11 @@ type Feature string
 
 // The features.
 const (
-	Sessions Feature = "session"
-	Types    Feature = "type"
-	Feeds    Feature = "changes"
-	Regions  Feature = "regions" // the values local and each of r and w
+	Sessions      Feature = "session"
+	Types         Feature = "type"
+	Feeds         Feature = "changes"
+	Regions       Feature = "regions" // the values local and each of r and w
+	StrictQuorums Feature = "sloppy"
 )
 
 func (d Deps) sick(member ring.NodeID) bool { return d.Sick != nil && d.Sick(member) }
@@ -86,8 +87,9 @@ func (d Deps) require(f Feature, property string) error {
 }
 
 const (
-	metaPrefix  = "bucket/"
-	wholePrefix = "bucket-whole/" // for records that release 0.3 cannot read
+	metaPrefix   = "bucket/"
+	wholePrefix  = "bucket-whole/"  // for records that release 0.3 cannot read
+	strictPrefix = "bucket-strict/" // for records that release 0.4 cannot read
 	// maxKnown bounds what peers can make a node hold. It is above MaxBuckets, which bounds only what clients add:
 	// the two sides of a cut may each have added that many, and nodes must converge nevertheless.
 	maxKnown = 2 * MaxBuckets
@@ -115,13 +117,14 @@ func New(d Deps) (*Registry, error) {
 	node := spread.Deps{Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Members: d.Members, Log: d.Log}
 	table, err := spread.New(node, spread.Kind[record]{
 		What: "bucket properties", Stored: metaPrefix, Endpoints: "buckets.", Most: maxKnown, Parse: parseRecord, Merge: newest,
-		Extensions: []spread.Extension[record]{{Without: withoutChanges, Stored: wholePrefix}},
+		Extensions: []spread.Extension[record]{{Without: withoutChanges, Stored: wholePrefix}, {Without: withoutStrict, Stored: strictPrefix}},
 		Changed: func(all map[string]record) {
 			d.tellFollowed(all)
 			confirmed.follow(all)
 		},
 		For: func(peer ring.NodeID, r record) record {
 			r.Session = r.Session && !d.outdated(Sessions, peer)
+			r.Strict = r.Strict && !d.outdated(StrictQuorums, peer)
 			if r.Type != "" && d.outdated(Types, peer) {
 				r.Type = ""
 			}
@@ -202,6 +205,9 @@ func (g *Registry) Check(bucket string, patch Patch) error {
 	}
 	if err == nil && patch.Changes != nil && p.Changes != 0 {
 		err = g.deps.require(Feeds, "changes")
+	}
+	if err == nil && patch.Strict != nil && p.Strict {
+		err = g.deps.require(StrictQuorums, "sloppy")
 	}
 	if err == nil && patch.R != nil && quorum.NamesRegions(p.R) {
 		err = g.deps.require(Regions, "r")

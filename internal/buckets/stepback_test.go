@@ -13,7 +13,7 @@ import (
 func readByRelease(disk *testnet.Disk) record {
 	stored, _ := disk.ListMeta(metaPrefix)
 	r, err := parseRecord(stored[metaPrefix+"b"])
-	if err != nil || r.Changes != 0 || len(stored) != 1 {
+	if err != nil || r.Changes != 0 || r.Strict || len(stored) != 1 {
 		return record{}
 	}
 	return r
@@ -84,6 +84,37 @@ func TestAChangeThatIsStoredByHalf(t *testing.T) {
 			n.Close()
 			if got := readByRelease(w.Disk(1)); got.TTL != time.Minute {
 				t.Errorf("crash %v: the release reads %+v", crashes, got)
+			}
+		})
+	}
+}
+
+func TestEachReleaseFindsItsPartOfAStrictBucket(t *testing.T) {
+	for _, unwritten := range [][]string{nil, {metaPrefix}, {metaPrefix, wholePrefix}} { // when the node crashed
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1)
+			w.node(1).set(t, "b", Patch{TTL: new(time.Hour), Changes: new(MinChanges), Strict: new(true)})
+			want := w.node(1).Get("b")
+			for _, prefix := range unwritten {
+				delete(w.Disk(1).Data, prefix+"b")
+			}
+			if w.restart(1); !want.Strict || w.node(1).Get("b") != want {
+				t.Errorf("without %q, the node comes back with %+v", unwritten, w.node(1).Get("b"))
+			}
+			w.node(1).Start()
+			time.Sleep(time.Minute)
+			w.node(1).Close()
+			want.Strict = false
+			if got, err := parseRecord(w.Disk(1).Data[wholePrefix+"b"]); err != nil || got.Properties != want {
+				t.Errorf("without %q, release 0.4 reads %+v, %v", unwritten, got, err)
+			}
+			want.Changes = 0
+			if got := readByRelease(w.Disk(1)); got.Properties != want {
+				t.Errorf("without %q, release 0.3 reads %+v", unwritten, got)
+			}
+			w.node(1).set(t, "b", Patch{Strict: new(false)})
+			if w.restart(1); w.node(1).Get("b").Strict {
+				t.Error("strict quorums were switched off, and are back")
 			}
 		})
 	}

@@ -5,7 +5,7 @@ import { drawAnswer } from '../keys/ask.js';
 import { folderCards } from '../keys/folder.js';
 import { escaped, parameter } from '../keys/names.js';
 
-/** @typedef {{bucket: string, n: number, r: string | number, w: string | number, conflict: string, ttl: string | null, type?: string, consistency?: string, changes?: string}} Bucket */
+/** @typedef {{bucket: string, n: number, r: string | number, w: string | number, conflict: string, ttl: string | null, type?: string, consistency?: string, changes?: string, sloppy?: boolean}} Bucket */
 
 const ROWS = 200; // buckets that are drawn at once
 
@@ -22,9 +22,12 @@ export const kindOf = (b) => (b.consistency === 'strong' ? 'strong' : b.type || 
 const span = (text) => text?.replace(/([hm])(0m)?0s$/, '$1');
 
 /** @param {Bucket} b */
-const describe = (b) => [badge('plain', kindOf(b)), b.n, String(b.r), String(b.w), span(b.ttl) ?? '–', span(b.changes) ?? '–'];
+const quorumsOf = (b) => (b.sloppy === false || b.consistency === 'strong' ? 'strict' : 'sloppy');
 
-const PROPERTIES = ['Kind', 'N#', 'R#', 'W#', 'Lifetime#', 'Feed#'];
+/** @param {Bucket} b */
+const describe = (b) => [badge('plain', kindOf(b)), b.n, String(b.r), String(b.w), span(b.ttl) ?? '–', span(b.changes) ?? '–', quorumsOf(b)];
+
+const PROPERTIES = ['Kind', 'N#', 'R#', 'W#', 'Lifetime#', 'Feed#', 'Quorums#'];
 
 /** @type {import('../app.js').Page} */
 export function bucketsPage(main, _query, signal) {
