@@ -45,6 +45,7 @@ const maxStaleness = time.Hour
 type reading struct {
 	kv.ReadOptions
 	chosen  bool // this node has chosen R
+	prCount int  // primaries that PR asks for
 	timeout time.Duration
 	session *clientSession // nil: none
 }
@@ -66,9 +67,11 @@ func (a *api) reading(q web.Query, props buckets.Properties, n replicas) (c read
 			c.R = n.Resolve(r)
 		}
 	}
-	if c.PR, p = n.primaries(q, "pr", c.R); p != nil {
+	pr, p := n.primaries(q, "pr", c.R)
+	if p != nil {
 		return c, p
 	}
+	c.PR, c.prCount = pr.Level, pr.Count
 	if c.Sloppy, p = q.Boolean("sloppy", !props.Strict); p != nil {
 		return c, p
 	}
@@ -98,12 +101,14 @@ func (a *api) writing(q web.Query, props buckets.Properties, n replicas) (c writ
 	if c.W, p = n.quorum(q, "w", props.W, a.opt.W); p != nil {
 		return c, p
 	}
-	if c.DW, p = a.durable(q, c.W.Count); p != nil {
+	if c.DW, p = a.durable(q, n, c.W.Count); p != nil {
 		return c, p
 	}
-	if c.PW, p = n.primaries(q, "pw", c.W); p != nil {
+	pw, p := n.primaries(q, "pw", c.W)
+	if p != nil {
 		return c, p
 	}
+	c.PW = pw.Level
 	if c.R, p = n.quorum(q, "r", props.R, a.opt.R); p != nil {
 		return c, p
 	}
@@ -135,13 +140,14 @@ func (a *api) writing(q web.Query, props buckets.Properties, n replicas) (c writ
 	return c, p
 }
 
-// durable resolves dw, of which the default is all of w where nodes fsync.
-func (a *api) durable(q web.Query, w int) (int, *web.Problem) {
+// durable resolves dw, of which the default is all of w where nodes fsync. A word may ask for more than w, because its number
+// differs between buckets and rings. The write then waits for both.
+func (a *api) durable(q web.Query, n replicas, w int) (int, *web.Problem) {
 	if _, given := q.Get("dw"); a.opt.Durability == Fsync && !given {
 		return quorum.AsW, nil
 	}
 	if a.opt.Durability == Fsync {
-		return q.Number("dw", w, 0, w)
+		return n.level(q, "dw", w)
 	}
 	if _, p := q.Number("dw", 0, 0, 0); p != nil {
 		return 0, web.BadParameter("dw", "dw can only be 0: this node runs with durability os and fsyncs no write; leave dw out")

@@ -21,13 +21,13 @@ func TestBadParameters(t *testing.T) {
 	before := w.kv.written()
 	put := []string{
 		"w=0", "w=4", "w=-1", "w=+1", "w=1.5", "w=", "w=two", "w=99999999999999999999", "W=0", "w=0x1", "w=%201",
-		"dw=-1", "dw=3", "dw=4", "dw=one", "w=1&dw=2", "pw=4", "pw=-1", "pw=one", "r=0", "r=4",
+		"dw=-1", "dw=3", "dw=4", "dw=two", "w=1&dw=2", "pw=4", "pw=-1", "pw=two", "r=0", "r=4",
 		"sloppy=yes", "sloppy=", "timeout=0", "timeout=0s", "timeout=-1s", "timeout=61s", "timeout=5", "timeout=1h", "timeout=1us",
 		"ttl=0", "ttl=0s", "ttl=-1s", "ttl=1", "ttl=87601h", "ttl=x", "returnbody=2", "trace=2",
 		"n=3", "N=3", "nope=1", "=1", "Sloppy=true", "pr=1", "limit=1",
 		"w=1&w=1", "w=1&W=1", "sloppy=true&sloppy=true", "timeout=1s&timeout=2s", "w=1;r=1", "w=%zz",
 	}
-	get := []string{"r=0", "r=4", "R=0", "pr=4", "pr=-1", "r=1&R=1", "w=1", "dw=1", "ttl=1s", "returnbody=true", "x", "timeout=2m", "r=1&r=2"}
+	get := []string{"r=0", "r=4", "R=0", "pr=4", "pr=-1", "pr=each", "pr=", "r=1&R=1", "w=1", "dw=1", "ttl=1s", "returnbody=true", "x", "timeout=2m", "r=1&r=2"}
 	for method, list := range map[string][]string{"PUT": put, "GET": get, "HEAD": get} {
 		for _, q := range list {
 			rec := w.want(400, method, "/kv/b/k?"+q, "")
@@ -83,6 +83,9 @@ func TestQuorums(t *testing.T) {
 		{"w=ONE", "", Options{}, 1, asW, 0, true},
 		{"w=quorum&dw=1&pw=3&sloppy=false", "", Options{}, majority, 1, 3, false},
 		{"w=3&dw=0&sloppy=1", "", Options{}, 3, 0, 0, true},
+		{"dw=one&pw=ONE", "", Options{}, local, 1, 1, true},
+		{"dw=all&pw=quorum", "", Options{}, local, all, majority, true},
+		{"dw=local&pw=each", "", Options{}, local, local, quorum.Each, true},
 		{"", "all", Options{}, all, asW, 0, true},
 		{"w=1", "all", Options{}, 1, asW, 0, true},
 		{"", "", Options{W: "1"}, 1, asW, 0, true},
@@ -100,7 +103,7 @@ func TestQuorums(t *testing.T) {
 		}
 	}
 	w := newWorld(t, Options{R: "one"})
-	for q, want := range map[string][2]int{"": {1, 0}, "R=3&pr=2": {3, 2}, "r=all": {all, 0}} {
+	for q, want := range map[string][2]int{"": {1, 0}, "R=3&pr=2": {3, 2}, "r=all": {all, 0}, "pr=quorum": {1, majority}} {
 		w.want(404, "GET", "/kv/b/k?"+q, "")
 		if got := w.kv.gets[len(w.kv.gets)-1]; got.R != want[0] || got.PR != want[1] {
 			t.Errorf("?%s: r=%d pr=%d, want %v", q, got.R, got.PR, want)
@@ -123,6 +126,7 @@ func TestDurabilityOS(t *testing.T) {
 		t.Errorf("problem %+v", p)
 	}
 	w.want(400, "POST", "/batch?dw=1", "")
+	w.want(400, "PUT", "/kv/b/k?dw=quorum", "v")
 }
 
 func TestOptions(t *testing.T) {
@@ -156,13 +160,17 @@ func FuzzQuery(f *testing.F) {
 		if given, _ := url.ParseQuery(raw); len(given) != len(q) {
 			t.Fatalf("%q: %d parameters, of which %d were read", raw, len(given), len(q))
 		}
+		negative := func(name string, level int) bool { // and not the level of the word that was sent
+			word, _ := quorum.Parse(name, q.Value(name), 3)
+			return level < 0 && level != word
+		}
 		if c, p := a.writing(q, buckets.Properties{}, replicas{quorum.Replicas{N: 3, Next: 3}}); p == nil {
-			if c.W.Count < 1 || c.W.Count > 3 || c.DW < 0 && c.DW != quorum.AsW || c.DW > c.W.Count || c.PW < 0 || c.PW > 3 || c.timeout <= 0 || c.timeout > web.MaxTimeout || c.TTL < 0 || c.TTL > buckets.MaxTTL {
+			if c.W.Count < 1 || c.W.Count > 3 || negative("dw", c.DW) && c.DW != quorum.AsW || c.DW > c.W.Count || negative("pw", c.PW) || c.PW > 3 || c.timeout <= 0 || c.timeout > web.MaxTimeout || c.TTL < 0 || c.TTL > buckets.MaxTTL {
 				t.Fatalf("%q gave %+v", raw, c)
 			}
 		}
 		if c, p := a.reading(q, buckets.Properties{}, replicas{quorum.Replicas{N: 3, Next: 3}}); p == nil {
-			if c.R.Count < 1 || c.R.Count > 3 || c.PR < 0 || c.PR > 3 || c.timeout < time.Millisecond || c.timeout > web.MaxTimeout {
+			if c.R.Count < 1 || c.R.Count > 3 || negative("pr", c.PR) || c.PR > 3 || c.timeout < time.Millisecond || c.timeout > web.MaxTimeout {
 				t.Fatalf("%q gave %+v", raw, c)
 			}
 		}

@@ -40,14 +40,31 @@ func (n replicas) quorum(q web.Query, name, bucket, node string) (quorum.Resolve
 	return quorum.Resolved{}, web.NewProblem(http.StatusServiceUnavailable, "quorum-unavailable", detail).About(name)
 }
 
-// primaries reads pr or pw, which count among the same primaries as the request's quorum.
-func (n replicas) primaries(q web.Query, name string, of quorum.Resolved) (int, *web.Problem) {
-	if of.Level != quorum.Local || !n.Regional() {
-		return q.Number(name, 0, 0, n.N)
+// level reads dw, pw or pr: a word of r and w, or a number from 0 to most. The default is 0.
+func (n replicas) level(q web.Query, name string, most int) (int, *web.Problem) {
+	if quorum.IsWord(q.Value(name)) {
+		word, p := n.quorum(q, name, "", "")
+		return word.Level, p
 	}
-	k, p := q.Number(name, 0, 0, n.Near)
-	if p != nil && n.Near < n.N {
-		p.Detail += fmt.Sprintf(": %s=local counts only the primaries of this region", name[1:])
+	k, p := q.Number(name, 0, 0, most)
+	if p != nil {
+		p.Detail += ", " + web.Replicas{Regional: n.Regional()}.Words(name)
 	}
 	return k, p
+}
+
+// primaries reads pr or pw. Except for local and each, they count among the same primaries as the request's quorum.
+func (n replicas) primaries(q web.Query, name string, of quorum.Resolved) (quorum.Resolved, *web.Problem) {
+	among := n.N
+	if of.Level == quorum.Local && n.Regional() {
+		among = n.Near
+	}
+	level, p := n.level(q, name, among)
+	if p != nil && among < n.N && !quorum.IsWord(q.Value(name)) {
+		p.Detail += fmt.Sprintf(": %s=local counts only the primaries of this region", name[1:])
+	}
+	if level == quorum.Local || level == quorum.Each {
+		return n.Resolve(level), p
+	}
+	return quorum.Resolved{Count: quorum.Count(level, among), Level: level}, p
 }

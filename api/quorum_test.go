@@ -8,7 +8,9 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/api/apitest"
+	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/session"
 )
@@ -140,5 +142,17 @@ func TestAListingInASessionMeetsLocalWrites(t *testing.T) {
 	w.want(200, "GET", "/kv/b", "", headerSession, text)
 	if got := w.kv.lastList(); got.R != quorum.Local || got.AtLeast != 3 {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestWordsCountAmongThePrimariesOfTheQuorum(t *testing.T) {
+	a := &api{opt: Options{}.withDefaults()}
+	for query, want := range map[string]int{
+		"": 0, "pr=one": 1, "pr=quorum": 2, "pr=all": 3, "r=1&pr=quorum": 5, "r=1&pr=all": 9, "r=1&pr=local": 2,
+	} {
+		q, _ := web.ParseQuery(query, readParams)
+		if c, p := a.reading(q, buckets.Properties{}, replicas{quorum.Replicas{N: 9, Next: 9, Near: 3}}); p != nil || c.prCount != want {
+			t.Errorf("%s asks for %d primaries, want %d: %+v", query, c.prCount, want, p)
+		}
 	}
 }

@@ -21,13 +21,14 @@ const (
 
 var strongConsistency = []string{"strong"}
 
+// countsReplicas reports whether a parameter takes a number of replicas, or a word for one.
+func countsReplicas(name string) bool {
+	return name == "w" || name == "r" || name == "pw" || name == "pr" || name == "dw"
+}
+
 // choosesReplicas reports whether a parameter says which replicas a request must reach.
 func choosesReplicas(p web.Parameter) bool {
-	switch p.Name {
-	case "w", "r", "pw", "pr", "dw", "max_staleness":
-		return true
-	}
-	return p.Name == "sloppy" && (p.Value == "true" || p.Value == "1")
+	return countsReplicas(p.Name) || p.Name == "max_staleness" || p.Name == "sloppy" && (p.Value == "true" || p.Value == "1")
 }
 
 // checkKind refuses the parameters of a single request that do not fit the kind of its bucket, and returns those that apply.
@@ -38,7 +39,7 @@ func (t target) checkKind(h http.Header, q web.Query) (web.Query, *web.Problem) 
 	}
 	h[headerConsistency] = strongConsistency
 	for _, p := range q {
-		isQuorum := p.Name == "r" || p.Name == "w"
+		isQuorum := countsReplicas(p.Name)
 		if choosesReplicas(p) && !(isQuorum && quorum.NamesMajority(p.Value)) {
 			detail := "a strong bucket always uses a majority of a key's primaries; leave " + p.Name + " out"
 			if isQuorum {

@@ -84,6 +84,11 @@ components:
         A number of replicas from 1 to N, or `one`, `quorum` or `all`, counted over all regions. `local` is a majority in the region of
         the node that is asked. `each`, only for writes, is a majority in every region.
       examples: [quorum, local, '2']
+    ReplicaCount:
+      description: A number of replicas from 0, or a word as for `w` and `r`. A strong bucket takes only `quorum` and `local`.
+      oneOf:
+        - {type: integer, minimum: 0}
+        - {type: string, enum: [one, local, each, quorum, all]}
     Encoding:
       type: string
       description: How a JSON string holds bytes

@@ -14,8 +14,8 @@ components:
     dw:
       name: dw
       in: query
-      description: How many of W must have fsynced the write. The default is W.
-      schema: &count {type: integer, minimum: 0}
+      description: Replicas that must have fsynced the write. A number is at most W, which is the default.
+      schema: &count {$ref: '#/components/schemas/ReplicaCount'}
     pw:
       name: pw
       in: query

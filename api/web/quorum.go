@@ -14,7 +14,7 @@ type Replicas struct {
 	Regional bool
 }
 
-// ParseQuorum returns the level in s, the value of the parameter name, which is r or w. Its errors are worded for a client.
+// ParseQuorum returns the level in s, the value of the parameter name, such as r or w. Its errors are worded for a client.
 func (r Replicas) ParseQuorum(name, s string) (int, error) {
 	level, err := quorum.Parse(name, s, r.N)
 	switch {
@@ -33,7 +33,7 @@ func (r Replicas) Words(name string) string {
 	switch {
 	case !r.Regional:
 		return "one, quorum or all"
-	case name == "r":
+	case quorum.OfRead(name):
 		return "one, local, quorum or all"
 	}
 	return "one, local, each, quorum or all"

@@ -81,7 +81,7 @@ func (t target) open(ctx context.Context) (b *client.Bucket, bound context.Conte
 type kvGet struct {
 	target       `embed:""`
 	R            string        `name:"r" placeholder:"1..N|one|local|quorum|all" help:"Replicas to hear from."`
-	PR           string        `name:"pr" placeholder:"0..N" help:"Of those, how many must be primaries."`
+	PR           string        `name:"pr" placeholder:"0..N|one|local|quorum|all" help:"Of those, how many must be primaries."`
 	MaxStaleness time.Duration `placeholder:"DURATION" help:"Have the node choose --r: the lowest with which 99 of 100 reads see all writes that were answered longer ago."`
 	Raw          bool          `help:"Write the value as it is, binary to a terminal, too."`
 	Sibling      int           `placeholder:"NUMBER" help:"Of several concurrent values print only this one, from 1."`

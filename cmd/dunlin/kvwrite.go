@@ -21,8 +21,8 @@ const maxValueRead = 64 << 20
 // acking are the flags that say which replicas a write waits for.
 type acking struct {
 	W  string `name:"w" placeholder:"1..N|one|local|each|quorum|all" help:"Replicas to wait for."`
-	DW string `name:"dw" placeholder:"0..W" help:"Of those, how many must have it on disk."`
-	PW string `name:"pw" placeholder:"0..N" help:"Of those, how many must be primaries."`
+	DW string `name:"dw" placeholder:"0..W|one|local|each|quorum|all" help:"Replicas that must have it on disk."`
+	PW string `name:"pw" placeholder:"0..N|one|local|each|quorum|all" help:"Of those, how many must be primaries."`
 }
 
 func (o acking) options(t target) client.Write {

@@ -22,7 +22,7 @@ type loadCmd struct {
 	File        string        `arg:"" optional:"" help:"File of records, or - for stdin."`
 	Bucket      string        `placeholder:"NAME" help:"Bucket to write to, in place of the first argument."`
 	W           string        `name:"w" placeholder:"1..N|one|local|each|quorum|all" help:"Replicas to wait for with each write."`
-	DW          string        `name:"dw" placeholder:"0..W" help:"Of those, how many must have it on disk."`
+	DW          string        `name:"dw" placeholder:"0..W|one|local|each|quorum|all" help:"Replicas that must have it on disk."`
 	Timeout     time.Duration `default:"5s" placeholder:"DURATION" help:"Time limit of one write, at most 60s."`
 	GiveUp      time.Duration `default:"2m" placeholder:"DURATION" help:"Stop when one record cannot be written for so long; resume later."`
 	Existing    string        `placeholder:"replace|keep|add" help:"For a key that holds another value: replace it, keep it, or add a sibling. Default: refuse the record; in a bucket without siblings, replace."`

@@ -39,10 +39,10 @@ var (
 	ErrReadEach = errors.New("each is only for writes")
 )
 
-// Parse returns the level that s names: a word in any case, or a decimal number from 1 to n. name is "r" or "w".
+// Parse returns the level that s names: a word in any case, or a decimal number from 1 to n. name is that of the parameter.
 func Parse(name, s string, n int) (int, error) {
 	if level, isWord := words[strings.ToLower(s)]; isWord {
-		if level == Each && name == "r" {
+		if level == Each && OfRead(name) {
 			return 0, ErrReadEach
 		}
 		return level, nil
@@ -58,6 +58,12 @@ func Parse(name, s string, n int) (int, error) {
 	}
 	return int(number), nil
 }
+
+// OfRead reports whether the parameter name counts the replicas of a read.
+func OfRead(name string) bool { return name == "r" || name == "pr" }
+
+// IsWord reports whether s names a level by a word.
+func IsWord(s string) bool { return words[strings.ToLower(s)] != 0 }
 
 // Canonical is Parse for a value that is stored as text. It returns a word in lower case, or a number without leading zeros.
 func Canonical(name, s string, n int) (string, error) {
