@@ -27,7 +27,10 @@ func TestBadParameters(t *testing.T) {
 		"n=3", "N=3", "nope=1", "=1", "Sloppy=true", "pr=1", "limit=1",
 		"w=1&w=1", "w=1&W=1", "sloppy=true&sloppy=true", "timeout=1s&timeout=2s", "w=1;r=1", "w=%zz",
 	}
-	get := []string{"r=0", "r=4", "R=0", "pr=4", "pr=-1", "pr=each", "pr=", "r=1&R=1", "w=1", "dw=1", "ttl=1s", "returnbody=true", "x", "timeout=2m", "r=1&r=2"}
+	get := []string{
+		"r=0", "r=4", "R=0", "pr=4", "pr=-1", "pr=each", "pr=", "r=1&R=1", "w=1", "dw=1", "ttl=1s",
+		"returnbody=true", "x", "timeout=2m", "r=1&r=2",
+	}
 	for method, list := range map[string][]string{"PUT": put, "GET": get, "HEAD": get} {
 		for _, q := range list {
 			rec := w.want(400, method, "/kv/b/k?"+q, "")
@@ -165,7 +168,8 @@ func FuzzQuery(f *testing.F) {
 			return level < 0 && level != word
 		}
 		if c, p := a.writing(q, buckets.Properties{}, replicas{quorum.Replicas{N: 3, Next: 3}}); p == nil {
-			if c.W.Count < 1 || c.W.Count > 3 || negative("dw", c.DW) && c.DW != quorum.AsW || c.DW > c.W.Count || negative("pw", c.PW) || c.PW > 3 || c.timeout <= 0 || c.timeout > web.MaxTimeout || c.TTL < 0 || c.TTL > buckets.MaxTTL {
+			if c.W.Count < 1 || c.W.Count > 3 || negative("dw", c.DW) && c.DW != quorum.AsW || c.DW > c.W.Count || negative("pw", c.PW) || c.PW > 3 ||
+				c.timeout <= 0 || c.timeout > web.MaxTimeout || c.TTL < 0 || c.TTL > buckets.MaxTTL {
 				t.Fatalf("%q gave %+v", raw, c)
 			}
 		}

@@ -86,9 +86,8 @@ components:
       examples: [quorum, local, '2']
     ReplicaCount:
       description: A number of replicas from 0, or a word as for `w` and `r`. A strong bucket takes only `quorum` and `local`.
-      oneOf:
-        - {type: integer, minimum: 0}
-        - {type: string, enum: [one, local, each, quorum, all]}
+      type: string
+      examples: [quorum, '0']
     Encoding:
       type: string
       description: How a JSON string holds bytes
