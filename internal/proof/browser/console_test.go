@@ -15,7 +15,7 @@ const markup = `<img src=x onerror="document.title='broken'"><script>document.ti
 func TestConsole(t *testing.T) {
 	urls := startLab(t)
 	lab, n1 := urls[0], urls[1]
-	call(t, "PUT", n1+"/buckets/views", `{"type":"counter"}`)
+	call(t, "PUT", n1+"/buckets/views", `{"type":"counter","sloppy":false}`)
 	call(t, "PUT", n1+"/buckets/cache", `{"conflict":"lww","ttl":"24h"}`)
 	call(t, "POST", n1+"/kv/views/home?add=5", "")
 	for i := range 60 {
@@ -69,6 +69,9 @@ func bucketsAndKeys(b *tab) {
 	b.open("buckets", "Buckets")
 	if got := b.text("td .badge"); got != "lww|siblings|siblings|siblings|counter" {
 		b.t.Errorf("kinds: %s", got)
+	}
+	if got := b.text("td:last-child"); got != "sloppy|sloppy|sloppy|sloppy|strict" {
+		b.t.Errorf("quorums: %s", got)
 	}
 	b.look("buckets")
 	b.open("buckets?bucket=orders&flat=true", "Buckets")
