@@ -162,7 +162,7 @@ func (b *Bucket) changePage(ctx context.Context, opt Follow, wait time.Duration)
 	if wait > 0 {
 		set(q, "wait", wait.String())
 	}
-	common(q, false, opt.Timeout, false)
+	common(q, opt.Timeout, false)
 	a, err := b.c.do(ctx, &request{
 		method: http.MethodGet, path: pathChanges + url.PathEscape(b.name), query: q, repeat: true,
 		header: http.Header{"Accept": {"application/json"}},

@@ -16,6 +16,7 @@ type Read struct {
 	R       string        // replicas to hear from
 	PR      string        // of those, how many must be primaries
 	Strict  bool          // no fallback may stand in (sloppy=false)
+	Sloppy  bool          // fallbacks may stand in, even if the bucket has sloppy=false; Strict wins
 	Timeout time.Duration // the node's time limit; 0: its default
 	Trace   bool          // ask for the time line, Object.Trace
 	Strong  bool          // fail with 409 unless the bucket is strong
@@ -41,6 +42,7 @@ type Write struct {
 	DW          string        // of those, how many must be on disk
 	PW          string        // of those, how many must be primaries
 	Strict      bool          // no fallback may stand in (sloppy=false)
+	Sloppy      bool          // as in Read
 	Timeout     time.Duration // the node's time limit; 0: its default
 	TTL         time.Duration // the value expires after this; 0: the bucket's rule
 	NoTTL       bool          // without a TTL, the value never expires, even if the bucket has a ttl
@@ -107,7 +109,8 @@ func (o Read) query() url.Values {
 	if o.Wait != 0 {
 		set(q, "wait", o.Wait.String())
 	}
-	common(q, o.Strict, o.Timeout, o.Trace)
+	setSloppy(q, o.Strict, o.Sloppy)
+	common(q, o.Timeout, o.Trace)
 	return q
 }
 
@@ -151,7 +154,8 @@ func (o Write) query() url.Values {
 	if o.ReturnBody {
 		set(q, "returnbody", "true")
 	}
-	common(q, o.Strict, o.Timeout, o.Trace)
+	setSloppy(q, o.Strict, o.Sloppy)
+	common(q, o.Timeout, o.Trace)
 	return q
 }
 
@@ -175,10 +179,14 @@ func consistency(strong bool) url.Values {
 	return url.Values{}
 }
 
-func common(q url.Values, strict bool, timeout time.Duration, trace bool) {
-	if strict {
-		set(q, "sloppy", "false")
+// setSloppy overrides the bucket's property, if the caller has asked for that.
+func setSloppy(q url.Values, strict, sloppy bool) {
+	if strict || sloppy {
+		set(q, "sloppy", strconv.FormatBool(!strict))
 	}
+}
+
+func common(q url.Values, timeout time.Duration, trace bool) {
 	if timeout > 0 {
 		set(q, "timeout", timeout.String())
 	}

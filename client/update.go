@@ -61,7 +61,7 @@ func (b *Bucket) Update(ctx context.Context, key string, merge func([]Sibling) (
 
 // readForUpdate reads a key. An absent key is no error.
 func (b *Bucket) readForUpdate(ctx context.Context, key string, opt Write) (*Object, error) {
-	o, err := b.Get(ctx, key, Read{Strict: opt.Strict, Strong: opt.Strong, Timeout: opt.Timeout})
+	o, err := b.Get(ctx, key, Read{Strict: opt.Strict, Sloppy: opt.Sloppy, Strong: opt.Strong, Timeout: opt.Timeout})
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return nil, err
 	}

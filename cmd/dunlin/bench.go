@@ -43,7 +43,7 @@ type benchCmd struct {
 	R       string        `name:"r" placeholder:"1..N|one|local|quorum|all" help:"Replicas to hear from with each read."`
 	W       string        `name:"w" placeholder:"1..N|one|local|each|quorum|all" help:"Replicas to wait for with each write."`
 	DW      string        `name:"dw" placeholder:"0..W|one|local|each|quorum|all" help:"Replicas that must have it on disk."`
-	Sloppy  string        `placeholder:"true|false" help:"Whether other nodes may stand in for replicas that are down. Default: the node's, true."`
+	Sloppy  string        `placeholder:"true|false" help:"Whether other nodes may stand in for replicas that are down. Default: the bucket's."`
 	Timeout time.Duration `default:"5s" placeholder:"DURATION" help:"Time limit of one operation, at most 60s."`
 
 	Pid  []int  `placeholder:"PID" help:"Processes on this machine whose CPU and memory are measured: the servers."`

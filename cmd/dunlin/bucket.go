@@ -36,7 +36,7 @@ type bucketShow struct {
 type bucketSet struct {
 	nodes      `embed:""`
 	Bucket     string   `arg:"" help:"Name of the bucket."`
-	Properties []string `arg:"" name:"name=value" help:"Such as conflict=lww ttl=24h, type=counter or consistency=strong. An empty value restores the default."`
+	Properties []string `arg:"" name:"name=value" help:"Such as conflict=lww ttl=24h, sloppy=false, type=counter or consistency=strong. An empty value restores the default."`
 }
 
 type bucketRm struct {

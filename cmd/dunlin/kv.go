@@ -45,7 +45,8 @@ type target struct {
 	Bucket  string        `arg:"" help:"Bucket: A-Z a-z 0-9 . _ -"`
 	Key     string        `arg:"" help:"Key, any text."`
 	Timeout time.Duration `default:"5s" placeholder:"DURATION" help:"Time limit of the request, at most 60s."`
-	Strict  bool          `help:"Ask only the key's own replicas, no stand-ins (sloppy=false)."`
+	Strict  bool          `xor:"sloppy" help:"Ask only the key's own replicas, no stand-ins (sloppy=false)."`
+	Sloppy  bool          `xor:"sloppy" help:"Allow stand-ins, even if the bucket has sloppy=false."`
 	Trace   bool          `help:"Print the request's time line as JSON to stderr."`
 	Session string        `placeholder:"FILE" help:"Keep in this file what commands with the same file have seen: a read then shows it, whichever node answers."`
 }
@@ -101,7 +102,7 @@ func (c *kvGet) Run(ctx context.Context, s *streams) error {
 	}
 	defer cancel()
 	o, err := b.Get(ctx, c.Key, client.Read{
-		R: c.R, PR: c.PR, MaxStaleness: c.MaxStaleness, Strict: c.Strict, Timeout: c.Timeout, Trace: c.Trace,
+		R: c.R, PR: c.PR, MaxStaleness: c.MaxStaleness, Strict: c.Strict, Sloppy: c.Sloppy, Timeout: c.Timeout, Trace: c.Trace,
 	})
 	if o != nil {
 		trace(s.err, o.Trace)

@@ -26,7 +26,7 @@ type acking struct {
 }
 
 func (o acking) options(t target) client.Write {
-	return client.Write{W: o.W, DW: o.DW, PW: o.PW, Strict: t.Strict, Timeout: t.Timeout, Trace: t.Trace}
+	return client.Write{W: o.W, DW: o.DW, PW: o.PW, Strict: t.Strict, Sloppy: t.Sloppy, Timeout: t.Timeout, Trace: t.Trace}
 }
 
 // writing are the flags that put and rm share.
@@ -123,7 +123,7 @@ func (c *kvPut) Run(ctx context.Context, s *streams) error {
 	// An ETag or a context names what the write replaces. An empty context names nothing.
 	named := c.Context != nil || opt.IfMatch != "" && opt.IfMatch != "*"
 	if !c.Blind && !c.Replace && !named {
-		o, err := b.Get(ctx, c.Key, client.Read{R: c.R, Strict: c.Strict, Timeout: c.Timeout})
+		o, err := b.Get(ctx, c.Key, client.Read{R: c.R, Strict: c.Strict, Sloppy: c.Sloppy, Timeout: c.Timeout})
 		if err != nil && !errors.Is(err, client.ErrNotFound) {
 			return c.readFailed(err)
 		}

@@ -7,7 +7,7 @@
 /**
  * @typedef {object} Quorum What is left out is as the bucket says.
  * @property {Replicas} [r] replicas to hear from
- * @property {boolean} [sloppy] false: no other node may stand in for a primary
+ * @property {boolean} [sloppy] false: no other node may stand in for a primary; true: one may, even if the bucket has sloppy=false
  * @property {boolean} [strong] true: fail unless the bucket is strong
  */
 

@@ -31,6 +31,11 @@ class Live(unittest.TestCase):
         assert entry
         return entry
 
+    def test_sloppy_works_in_a_strong_bucket(self) -> None:
+        b = self.db.bucket(self.bucket(consistency="strong").name, sloppy=True)
+        b.put("k", "1")
+        self.assertEqual(self.read(b).text, "1")
+
     def test_only_contexts_make_siblings(self) -> None:
         b = self.bucket()
         b.put("k", "1")

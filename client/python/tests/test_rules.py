@@ -127,6 +127,12 @@ def virtual(test: Callable[[Any, World], Awaitable[None]]) -> Callable[[Any], No
 
 class Nodes(unittest.TestCase):
     @virtual
+    async def test_sloppy_is_sent_only_when_given(self, w: World) -> None:
+        for bucket in w.bucket, w.db.bucket("b", sloppy=False), w.db.bucket("b", sloppy=True), w.db.bucket("b", sloppy=True, strong=True):
+            await bucket.put("k", "v")
+        self.assertEqual([sent.query.get("sloppy") for sent in w.sent], [None, "false", "true", None])
+
+    @virtual
     async def test_a_frozen_node_gets_no_first_request(self, w: World) -> None:
         w.frozen = "a"
         for _ in range(4):

@@ -79,12 +79,13 @@ class Client:
             await nodes.close()
 
     def bucket(
-        self, name: str, *, r: int | str | None = None, w: int | str | None = None, sloppy: bool = True, strong: bool = False,
+        self, name: str, *, r: int | str | None = None, w: int | str | None = None, sloppy: bool | None = None, strong: bool = False,
         timeout: Duration | None = None, deadline: Duration | None = None, session: Session | None = None,
     ) -> Bucket:
         """Returns a cheap handle, whose calls have these options. The bucket need not exist.
 
-        r, w, sloppy and timeout are the parameters of the HTTP interface. strong refuses a bucket that is not strong.
+        r, w, sloppy and timeout are the parameters of the HTTP interface; None leaves them to the bucket and the node.
+        strong refuses a bucket that is not strong.
         deadline bounds each request with its retries; by default, an answer must begin within about 30 s.
         """
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,128}", name):
@@ -126,7 +127,7 @@ class Bucket:
     name: str
     _r: int | str | None
     _w: int | str | None
-    _sloppy: bool
+    _sloppy: bool | None
     _strong: bool
     _timeout: Duration | None
     _deadline: Duration | None
@@ -330,8 +331,9 @@ class Bucket:
         return f"/kv/{_escape(self.name)}/{_escape(key)}"
 
     def _request(self, method: str, path: str, query: dict[str, Any], *, wait: float = 0, writes: bool = False) -> Request:
+        sloppy = None if self._sloppy is None or self._sloppy and self._strong else "true" if self._sloppy else "false"
         common = {
-            "r": self._r, "sloppy": None if self._sloppy else "false", "consistency": "strong" if self._strong else None,
+            "r": self._r, "sloppy": sloppy, "consistency": "strong" if self._strong else None,
             "timeout": duration_text(self._timeout),
         }
         return Request(
@@ -342,7 +344,13 @@ class Bucket:
 
     async def _send(self, request: Request) -> tuple[Call, Answer]:
         call = Call(self._client._nodes(), request)
-        answer = await call.run()
+        try:
+            answer = await call.run()
+        except DunlinError as error:
+            if request.query.get("sloppy") != "true" or error.problem.get("parameter") != "sloppy":
+                raise
+            # The bucket is strong. sloppy=True only allows fallbacks, so it works in a bucket of any kind.
+            return await self._send(dataclasses.replace(request, query=request.query | {"sloppy": None}, unsure=call.unsure))
         if not request.writes and answer.facts()["degraded"] and call.should_move_on():  # the node may be cut off
             with contextlib.suppress(DunlinError):
                 again = Call(self._client._nodes(), request)
