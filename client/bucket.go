@@ -37,7 +37,7 @@ type Written struct {
 	ETag     string // of the key after the write; empty after a delete, or if the key has values that this client has not seen
 	Fence    uint64 // as Object.Fence
 	Repeated bool   // an earlier attempt with the same IdempotencyKey has taken effect, and this one has not
-	Degraded bool   // too few replicas answered before a write to a typed key: what only the others hold was not removed or replaced
+	Degraded bool   // too few replicas answered the read before the write: what only the others hold may outlast it
 }
 
 // path is the escaped URL path of a key. A key of dots alone is escaped too,

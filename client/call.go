@@ -203,13 +203,15 @@ func (k *call) send(ctx context.Context, t *attempt) (*answer, error) {
 		query = maps.Clone(query)
 		query.Set("wait", k.wait().String())
 	}
-	if !k.unsure || k.r.since == "" || query.Has("since") {
-		return k.c.send(ctx, t, query)
+	if k.unsure && k.r.since != "" && !query.Has("since") {
+		query = maps.Clone(query)
+		query.Set("since", k.r.since)
 	}
-	retry := maps.Clone(query)
-	retry.Set("since", k.r.since)
-	a, err := k.c.send(ctx, t, retry)
-	if p, ok := errors.AsType[*Problem](err); ok && p.Status == http.StatusBadRequest && p.Parameter == "since" {
+	a, err := k.c.send(ctx, t, query)
+	valid := k.r.since != "" && query.Get("since") == k.r.since // the caller's own may be faulty
+	if p, ok := errors.AsType[*Problem](err); ok && valid && p.Status == http.StatusBadRequest && p.Parameter == "since" {
+		query = maps.Clone(query)
+		query.Del("since")
 		return k.c.send(ctx, t, query) // the node is of a release without strong buckets
 	}
 	return a, err

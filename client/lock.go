@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -68,7 +69,7 @@ func (b *Bucket) Lock(ctx context.Context, key string, opt LockOptions) (*Lock, 
 		host, _ := os.Hostname() // the name is only a label
 		opt.Holder = fmt.Sprintf("%s:%d", host, os.Getpid())
 	}
-	l := &Lock{lease: lease{b: b, key: key, value: opt.Holder + " " + NewIdempotencyKey(), ttl: opt.TTL}, stopped: make(chan struct{})}
+	l := &Lock{lease: lease{b: b, key: key, value: opt.Holder + " " + rand.Text(), ttl: opt.TTL}, stopped: make(chan struct{})}
 	if err := l.lease.acquire(ctx, !opt.NoWait); err != nil {
 		l.lease.abandon(ctx)
 		return nil, err

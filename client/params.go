@@ -68,7 +68,8 @@ type Write struct {
 
 	// IdempotencyKey names this write, so that the same one sent again has no
 	// second effect while the key remembers it. Empty: the client makes one for
-	// each call.
+	// each call. While an lww key has too few primaries, only a key that begins
+	// with one of NewIdempotencyKey can write it.
 	IdempotencyKey string
 }
 

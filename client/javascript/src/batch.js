@@ -4,7 +4,7 @@ import { OutcomeUnknown, Unavailable, errorOf, hasType, isBusy, isHarmless } fro
 import { stringify } from './json.js';
 import { check, checkBucket, queryOf } from './options.js';
 import { countdown } from './time.js';
-import { Entry, base64, bytesOf, encode, randomText } from './values.js';
+import { Entry, base64, bytesOf, encode, newIdempotencyKey } from './values.js';
 
 /**
  * @typedef {{op: 'put', value: import('./values.js').Input}
@@ -83,7 +83,7 @@ class Step {
     this.id = `${operation.bucket}/${key}`;
     this.writes = operation.op !== 'get';
     this.since = since;
-    this.idempotencyKey = this.writes ? operation.idempotencyKey || randomText() : undefined;
+    this.idempotencyKey = this.writes ? operation.idempotencyKey || newIdempotencyKey() : undefined;
     this.line = stringify({
       bucket: operation.bucket, key, key_encoding: 'base64', idempotency_key: this.idempotencyKey, context: operation.context || undefined,
       if_none_match: operation.ifAbsent ? '*' : undefined, ...fieldsOf(operation),
@@ -110,7 +110,8 @@ class Step {
     }
     const entry = new Entry(key, doc);
     this.failedAtNode = !this.writes && entry.degraded;
-    const written = { etag: entry.etag, context: entry.context, siblings: doc.sibling_count ?? 0, fence: entry.fence };
+    const { etag, context, fence, degraded } = entry;
+    const written = { etag, context, siblings: doc.sibling_count ?? 0, fence, degraded };
     if (op === 'get') this.result = { entry: entry.siblings.length > 0 ? entry : null };
     else this.result = op === 'add' ? { written, count: Number(doc.value ?? 0) } : { written };
   }

@@ -3,7 +3,7 @@
 import { runBatch } from './batch.js';
 import { DunlinError } from './errors.js';
 import { given, queryOf } from './options.js';
-import { Entry, encode, escape, etagOf, randomText, remember } from './values.js';
+import { Entry, encode, escape, etagOf, newIdempotencyKey, remember } from './values.js';
 
 const OBJECT = 'application/vnd.dunlin.object+json'; // values come inside JSON, so fetch unpacks none
 const MOST_VERSIONS = 4096;
@@ -18,6 +18,7 @@ const MOST_VERSIONS = 4096;
  * @property {string} context covers this write, and what it has replaced
  * @property {number} siblings how many values the key has, if that is more than one; else 0
  * @property {bigint | undefined} fence of a key in a strong bucket
+ * @property {boolean} degraded too few replicas answered, so a value that only the others hold may outlast the write
  */
 
 /** One key of one bucket. */
@@ -86,7 +87,7 @@ export class Target {
       unsure: options.since !== undefined, since: this.since(options),
       headers: given({
         Accept: OBJECT, 'Content-Type': options.contentType ?? type, 'Content-Encoding': options.contentEncoding,
-        'Idempotency-Key': options.idempotencyKey || randomText(), 'Dunlin-Context': options.context,
+        'Idempotency-Key': options.idempotencyKey || newIdempotencyKey(), 'Dunlin-Context': options.context,
         'If-Match': options.ifMatch, 'If-None-Match': options.ifAbsent && '*',
       }),
     }, options);
@@ -94,7 +95,7 @@ export class Target {
     const fence = headers.get('Dunlin-Fence');
     const written = {
       etag: etagOf(headers.get('ETag')), context: headers.get('Dunlin-Context') ?? '', siblings: Number(headers.get('Dunlin-Siblings')),
-      fence: fence ? BigInt(fence) : undefined,
+      fence: fence ? BigInt(fence) : undefined, degraded: headers.has('Dunlin-Degraded'),
     };
     return { written, count: Number(json?.values?.[0]?.value ?? 0) };
   }

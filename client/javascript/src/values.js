@@ -134,6 +134,19 @@ export function fromJSON(text, encoding) {
   return new Uint8Array(binary.length).map((_, i) => binary.charCodeAt(i));
 }
 
+/**
+ * A UUID of version 7. If an lww bucket cannot check for earlier attempts, the write gets the time in the UUID.
+ * @returns {string}
+ */
+export function newIdempotencyKey() {
+  const time = Date.now().toString(16).padStart(12, '0');
+  const random = crypto.getRandomValues(new Uint8Array(10));
+  random[0] = 0x70 | (random[0] & 0x0f); // the version
+  random[2] = 0x80 | (random[2] & 0x3f); // the variant
+  const digits = time + Array.from(random, (n) => n.toString(16).padStart(2, '0')).join('');
+  return digits.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
+}
+
 /** 130 random bits, as 26 characters of base32. */
 export const randomText = () => Array.from(crypto.getRandomValues(new Uint8Array(26)), (n) => 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567'[n % 32]).join('');
 

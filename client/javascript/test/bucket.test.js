@@ -134,3 +134,14 @@ test('a session keeps what concurrent answers have added', () => {
   session.learn('new', Array.from({ length: 300 }, (_, i) => `k${i}=1`).join(' '));
   assert.match(String(session), /^all=1 k100=1 /);
 });
+
+test('a write has a UUID with the time of its first attempt, and says if it was degraded', async (t) => {
+  const { bucket, requests, run } = world(t, (r) => (r.nth === 0 ? broken() : stored({ 'Dunlin-Degraded': 'yes' })));
+  const before = Date.now();
+  assert.equal((await run(bucket.put('k', 'v'))).degraded, true);
+  const key = requests[0].headers['Idempotency-Key'];
+  assert.match(key, /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
+  const time = parseInt(key.slice(0, 13).replace('-', ''), 16);
+  assert.ok(before <= time && time <= Date.now());
+  assert.deepEqual(requests.map((r) => [r.headers['Idempotency-Key'], r.query.since]), [[key, undefined], [key, '0']]);
+});

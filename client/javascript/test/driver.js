@@ -59,7 +59,8 @@ async function run(dunlin, o, signal) {
     case 'put': {
       const content = { contentType: o.type, contentEncoding: o.encoding, ttlMs: o.ttl_ms };
       const conditions = { context: o.context, ifMatch: o.if_match, ifAbsent: o.if_absent };
-      return { etag: (await bucket.put(key, bytes(o.value), { ...call, ...content, ...conditions, w: o.w })).etag };
+      const { etag, degraded } = await bucket.put(key, bytes(o.value), { ...call, ...content, ...conditions, w: o.w });
+      return { etag, degraded };
     }
     case 'delete':
       return bucket.delete(key, { ...call, ifMatch: o.if_match });
@@ -87,7 +88,9 @@ async function run(dunlin, o, signal) {
     case 'batch': {
       const operations = o.ops.map(({ op, bucket, key, value, n }) => (
         { op, bucket, key: keyOf(key), value: op === 'put' ? bytes(value) : undefined, n: n && BigInt(n) }));
-      return { results: (await db.batch(operations, call)).map((r) => (r.error ? { error: failureOf(dunlin, r.error) } : entryOf(r.entry))) };
+      const results = (await db.batch(operations, call)).map((r) => (
+        r.error ? { error: failureOf(dunlin, r.error) } : { ...entryOf(r.entry), degraded: r.written?.degraded }));
+      return { results };
     }
     case 'watch':
       for await (const entry of bucket.watch(key, { signal })) event(entryOf(entry));

@@ -56,6 +56,12 @@ def show_error(error: BaseException) -> dict[str, Any]:
     return {"error": {"kind": kind, "message": "".join(traceback.format_exception(error))}}
 
 
+def show_result(line: dunlindb.Result) -> dict[str, Any]:
+    if line.error:
+        return show_error(line.error)
+    return {**show_entry(line.entry), "degraded": line.written and line.written.degraded}
+
+
 def key_of(fields: dict[str, Any]) -> str | bytes:
     key = base64.b64decode(fields.get("key") or "")
     try:
@@ -128,7 +134,7 @@ class Order:
                 results = await result(clients[get("client", "")].batch(ops, deadline=self.seconds("timeout_ms")))
             except dunlindb.BatchFailed as failure:
                 results = failure.results
-            return {"results": [show_error(r.error) if r.error else show_entry(r.entry) for r in results]}
+            return {"results": [show_result(r) for r in results]}
         else:
             bucket = clients[get("client", "")].bucket(get("bucket"), r=get("r"), w=get("w"), deadline=self.seconds("timeout_ms"))
             return await self.do_in(bucket, op, key_of(self.fields), base64.b64decode(get("value", "")))
@@ -144,7 +150,7 @@ class Order:
                     key, value, content_type=get("type"), content_encoding=get("encoding"), ttl=self.seconds("ttl_ms"),
                     context=get("context"), if_match=get("if_match"), if_absent=get("if_absent", False),
                 ))
-                return {"etag": written.etag}
+                return {"etag": written.etag, "degraded": written.degraded}
             case "delete":
                 await result(bucket.delete(key, if_match=get("if_match")))
             case "update":

@@ -6,6 +6,7 @@ import json
 import selectors
 import ssl
 import unittest
+import uuid
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any
@@ -253,6 +254,15 @@ class Outcomes(unittest.TestCase):
         w.script = [Answer(404, httpx.Headers({"Content-Type": "text/html"}), b"<p>")]
         with self.assertRaises(dunlindb.Unavailable):
             await w.bucket.get("k")
+
+    @virtual
+    async def test_a_write_has_a_uuid_with_the_time_of_its_first_attempt(self, w: World) -> None:
+        w.script = [BROKEN, answer(204, Dunlin_Degraded="yes")]
+        with mock.patch("time.time_ns", return_value=1_800_000_000_123_456_789):
+            self.assertTrue((await w.bucket.put("k", "v")).degraded)
+        key = uuid.UUID(w.sent[0].headers["Idempotency-Key"])
+        self.assertEqual((key.version, key.int >> 80), (7, 1_800_000_000_123))
+        self.assertEqual([(s.headers["Idempotency-Key"], s.query.get("since")) for s in w.sent], [(str(key), None), (str(key), "0")])
 
     @virtual
     async def test_a_degraded_read_asks_a_spare_node(self, w: World) -> None:

@@ -72,6 +72,8 @@ type reply struct {
 	Results []reply  `json:"results"`
 	Cursor  string   `json:"cursor"`
 	Changes []reply  `json:"changes"`
+
+	Degraded bool `json:"degraded"` // of a write
 }
 
 type value struct {

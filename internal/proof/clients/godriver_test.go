@@ -112,7 +112,7 @@ func goCall(ctx context.Context, b *client.Bucket, o order) (r reply, err error)
 		if err != nil {
 			return r, err
 		}
-		r.ETag = w.ETag
+		r.ETag, r.Degraded = w.ETag, w.Degraded
 	case "delete":
 		_, err = b.Delete(ctx, key, opt)
 	case "update":
@@ -163,7 +163,7 @@ func goBatch(ctx context.Context, c *client.Client, orders []order) (r reply, er
 	}
 	results, err := c.Batch(ctx, ops, client.Batch{Write: client.Write{Replace: true}})
 	for i, result := range results {
-		line := reply{Values: valuesOf(result.Siblings)}
+		line := reply{Values: valuesOf(result.Siblings), Degraded: result.Degraded && ops[i].Op != "get"}
 		if result.Problem != nil {
 			line.Error = failureOf(unlessAbsent(result.Problem))
 		} else if ops[i].Op == "get" && result.Status == http.StatusOK {

@@ -28,6 +28,7 @@ func TestScenarios(t *testing.T) {
 		{name: "cut", nodes: 3, test: firstNodeFails("cut?from=n1")},
 		{name: "stalled", nodes: 3, test: firstDiskStalls},
 		{name: "half", nodes: 3, test: halfAnswers},
+		{name: "two-dead", nodes: 5, test: twoOfFiveDead},
 		{name: "tokens", nodes: 1, flags: []string{"--access=required"}, test: func(t *testing.T, c *cluster) {
 			c.runInTurn(t, scenario{"refusals", refusals})
 		}},

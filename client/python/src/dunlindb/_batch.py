@@ -11,7 +11,9 @@ from typing import Any
 from ._call import Call, Request
 from ._errors import DunlinError, OutcomeUnknown, did_nothing, error_of, is_busy, may_pass, unknown
 from ._nodes import Nodes
-from ._values import Entry, Key, Missing, Written, body_of, bytes_of, entry_of, json_bytes, key_in, new_id, set_change, written_of
+from ._values import (
+    Entry, Key, Missing, Written, body_of, bytes_of, entry_of, json_bytes, key_in, new_idempotency_key, set_change, written_of,
+)
 
 
 class Op:
@@ -85,7 +87,8 @@ def _key(line: dict[str, Any]) -> tuple[str, str]:
 
 async def run_batch(nodes: Nodes, request: Request, ops: Iterable[Op]) -> list[Result]:
     """Completes the request with the operations, and sends it."""
-    lines = [op._line if op._line["op"] == "get" else {"idempotency_key": new_id(), **op._line} for op in ops]
+    ops = list(ops)  # a generator may be slow, and the Idempotency-Keys need the time of the first attempt
+    lines = [op._line if op._line["op"] == "get" else {"idempotency_key": new_idempotency_key(), **op._line} for op in ops]
     if not lines:
         return []
     replaces = {"context" not in line for line in lines if line["op"] == "put"}

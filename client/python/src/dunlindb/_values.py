@@ -5,6 +5,8 @@ import enum
 import json
 import re
 import secrets
+import time
+import uuid
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, TypeAlias
@@ -77,7 +79,7 @@ class Written:
     fence: int | None
     siblings: int  # how many concurrent values the key has; 0 unless there are several
     repeated: bool  # an earlier attempt has taken effect, and this one has not
-    degraded: bool  # too few replicas answered, so a removal may have missed something
+    degraded: bool  # too few replicas answered, so a value that only the others hold may outlast the write
 
 
 @dataclass(frozen=True)
@@ -119,6 +121,12 @@ def duration_text(duration: Duration | None) -> str | None:
     if duration is None:
         return None
     return "none" if duration in (float("inf"), timedelta.max) else f"{seconds(duration):.3f}s"
+
+
+def new_idempotency_key() -> str:
+    """Returns a UUID of version 7. If an lww bucket cannot check for earlier attempts, the write gets the time in the UUID."""
+    milliseconds = time.time_ns() // 1_000_000
+    return str(uuid.UUID(int=milliseconds << 80 | 7 << 76 | secrets.randbits(12) << 64 | 2 << 62 | secrets.randbits(62)))
 
 
 def new_id() -> str:

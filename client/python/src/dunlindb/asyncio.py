@@ -28,8 +28,8 @@ from ._nodes import Nodes
 from ._session import Session
 from ._tasks import clock
 from ._values import (
-    Duration, Entry, Key, Missing, Page, Value, Written, body_of, bytes_of, change_of, duration_text, entry_of, json_bytes, key_in, new_id,
-    seconds, set_change, version_of, written_of,
+    Duration, Entry, Key, Missing, Page, Value, Written, body_of, bytes_of, change_of, duration_text, entry_of, json_bytes, key_in,
+    new_idempotency_key, seconds, set_change, version_of, written_of,
 )
 
 __all__ = ["Bucket", "Client", "Lock"]
@@ -380,7 +380,7 @@ class Bucket:
         if headers.get("If-Match") == "":
             raise ValueError("if_match is empty; give an ETag, or None for no condition")
         request = self._request(method, self._path(key), {"w": self._w} | query, writes=True)
-        request.headers, request.body = headers | {"Idempotency-Key": name or new_id()}, body
+        request.headers, request.body = headers | {"Idempotency-Key": name or new_idempotency_key()}, body
         # An earlier call may have had the caller's name for the write, before the remembered version.
         seen = version_of(headers.get("If-Match")) or (0 if name else self._client._versions.get(request.path, 0))
         request.since, request.unsure = since or str(seen), since is not None

@@ -7,6 +7,15 @@ import { count, duration } from '../format.js';
 import { NODES } from './bench.js';
 import { figure } from './parts.js';
 
+/**
+ * A UUID of version 7, as the clients send: one of version 4 with the time in place of its first digits.
+ * @returns {string}
+ */
+function newIdempotencyKey() {
+  const time = Date.now().toString(16).padStart(12, '0');
+  return `${time.slice(0, 8)}-${time.slice(8)}-7${crypto.randomUUID().slice(15)}`;
+}
+
 /** The kinds of bucket, with what each side of the split sends. */
 const KINDS = [
   { kind: 'siblings', bucket: 'lab', sent: ['tea', 'coffee'], lesson: 'Both values stay. The application chooses.' },
@@ -26,7 +35,7 @@ async function writeApart(run, { node, kind, key, text }) {
   else if (kind !== 'strong') answer = await run.send(node, `${key}?w=1`, put);
   else {
     // n3 may forward its write into the cut link, which delivers it after the split. The condition keeps it from taking effect then.
-    const options = { ...put, headers: { 'Idempotency-Key': `${key}-${node}`, 'If-None-Match': '*' } };
+    const options = { ...put, headers: { 'Idempotency-Key': newIdempotencyKey(), 'If-None-Match': '*' } };
     // If n3 conducts this key's writes, a first attempt of the majority gets no answer from it.
     answer = await run.send(node, key, options);
     if (!answer.ok && node !== 'n3') answer = await run.insist(node, `${key}?since=0`, options);
@@ -82,12 +91,13 @@ const ELECTION = { heartbeat: 100, timeout: 1000 }; // etcd's defaults
  */
 async function client(run, home, log) {
   const { start, attempts } = log;
-  for (let i = home, key = run.key(); performance.now() < log.end;) {
-    const { ok } = await run.send(NODES[i], `${key}?w=2`, { method: 'PUT', body: 'hello', headers: { 'Idempotency-Key': key } });
+  for (let i = home, key = run.key(), id = newIdempotencyKey(); performance.now() < log.end;) {
+    const { ok } = await run.send(NODES[i], `${key}?w=2`, { method: 'PUT', body: 'hello', headers: { 'Idempotency-Key': id } });
     attempts.push({ node: NODES[i], at: performance.now() - start, ok });
     if (ok) {
       key = run.key();
       await sleep(80, run.signal);
+      id = newIdempotencyKey();
     } else i = (i + 1) % NODES.length;
   }
 }
