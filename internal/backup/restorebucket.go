@@ -65,7 +65,8 @@ func (r *restorer) inspect(ctx context.Context, t *target, prefix string) (err e
 	return nil
 }
 
-// holdsKeys ignores the bucket's r. It hears every replica if all answer, and a majority otherwise.
+// holdsKeys ignores the bucket's r. It hears every replica if all answer, and a majority otherwise. Where fallbacks
+// take the writes in place of a majority, one replica has to do.
 func (r *restorer) holdsKeys(ctx context.Context, t *target, prefix string) (bool, error) {
 	b, opt := r.client.Bucket(t.Name), client.List{Prefix: prefix, Limit: 1, Timeout: pageTimeout}
 	if t.strong() { // nodes of release 0.3 take no r there
@@ -81,13 +82,39 @@ func (r *restorer) holdsKeys(ctx context.Context, t *target, prefix string) (boo
 		}
 		r.lagging = !lasting(err)
 	}
-	if len(r.down()) > 0 && needsEveryReplica(t.have) { // the client would repeat the request in vain for most of a minute
+	limited, oneWillDo := ctx, r.writesWithoutMajority(t)
+	if oneWillDo || len(r.down()) > 0 && needsEveryReplica(t.have) { // the client would repeat the request in vain for most of a minute
 		brief, cancel := context.WithTimeout(ctx, allReplicasWait)
 		defer cancel()
-		ctx = brief
+		limited = brief
 	}
 	opt.R = r.majority
-	return listsKey(ctx, b, opt)
+	found, err := listsKey(limited, b, opt)
+	if err == nil || !oneWillDo {
+		return found, err
+	}
+	if status(err) != http.StatusServiceUnavailable { // the listing was only slow
+		return listsKey(ctx, b, opt)
+	}
+	brief, cancel := context.WithTimeout(ctx, allReplicasWait)
+	defer cancel()
+	opt.R = "one"
+	found, oneErr := listsKey(brief, b, opt)
+	if oneErr != nil {
+		return false, err
+	}
+	if !found {
+		r.Note(fmt.Sprintf("bucket %s: no majority of the replicas answers; those that answer hold no key that is in the way", t.Name))
+	}
+	return found, nil
+}
+
+// writesWithoutMajority reports whether some keys of a bucket may lack a majority of their primaries, and can be restored nevertheless.
+func (r *restorer) writesWithoutMajority(t *target) bool {
+	n, _ := t.have["n"].(float64)
+	majority, down := int(n)/2+1, len(r.down())
+	plain := t.have["type"] == nil && t.want["type"] == nil && t.want["consistency"] == nil
+	return plain && r.Existing != Keep && down > 0 && int(n)-down < majority && len(r.members)-down >= majority
 }
 
 func listsKey(ctx context.Context, b *client.Bucket, opt client.List) (bool, error) {

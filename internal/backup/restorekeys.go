@@ -168,7 +168,7 @@ func (r *restorer) count(t *target, s shaped, res bulk.Result) {
 	case bulk.Expired:
 		t.Expired++
 	case bulk.Refused:
-		if r.Existing == Refuse && !s.unheard && errors.Is(res.Err, bulk.ErrReplicaAway) { // a majority has listed no such key
+		if r.Existing == Refuse && !s.unheard && errors.Is(res.Err, bulk.ErrReplicaAway) { // the listing has shown no such key
 			r.unheard = append(r.unheard, s)
 			return
 		}

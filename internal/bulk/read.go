@@ -123,8 +123,9 @@ func (w *Writer) findHeld(kind bucketKind, tasks []*task, ops []client.Op, resul
 }
 
 // read does the gets of one bucket. It hears every replica. If one does not answer, a majority has to do, and then
-// the bucket's r. Where that could cost a value, read refuses the key.
-func (w *Writer) read(kind bucketKind, ops []client.Op) ([]client.Result, error) {
+// the bucket's r. Where that could cost a value, read refuses the key. An optional read does not wait for absent replicas:
+// its result may be degraded, or match replicaAway.
+func (w *Writer) read(kind bucketKind, ops []client.Op, optional bool) ([]client.Result, error) {
 	if kind.strong {
 		return w.send(ops, w.byMajority(params{strong: true}))
 	}
@@ -149,7 +150,7 @@ func (w *Writer) read(kind bucketKind, ops []client.Op) ([]client.Result, error)
 		}
 		again, places = append(again, ops[i]), append(places, i)
 	}
-	second, err := w.readMajority(kind, again)
+	second, err := w.readMajority(kind, again, optional)
 	if err != nil {
 		return nil, err
 	}
@@ -160,9 +161,9 @@ func (w *Writer) read(kind bucketKind, ops []client.Op) ([]client.Result, error)
 }
 
 // readMajority reads from a majority. If none answers, the bucket's r is enough where a stale read destroys nothing.
-func (w *Writer) readMajority(kind bucketKind, ops []client.Op) ([]client.Result, error) {
+func (w *Writer) readMajority(kind bucketKind, ops []client.Op, optional bool) ([]client.Result, error) {
 	p := w.byMajority(params{read: client.Read{R: kind.majority, Strict: w.mayDestroy(kind)}})
-	if !kind.readsFew || w.mayDestroy(kind) {
+	if !kind.readsFew && !optional || w.mayDestroy(kind) {
 		return w.send(ops, p)
 	}
 	p.final, p.degraded = lacksQuorum, true
@@ -177,8 +178,15 @@ func (w *Writer) readMajority(kind bucketKind, ops []client.Op) ([]client.Result
 	if len(again) == 0 {
 		return results, err
 	}
-	w.note(fewReplicas(ops[0].Bucket))
-	second, err := w.send(again, w.byMajority(params{}))
+	if p = w.byMajority(params{}); optional {
+		p = params{final: replicaAway, degraded: true}
+	}
+	if kind.readsFew {
+		w.note(fewReplicas(ops[0].Bucket))
+	} else {
+		p.read.R = kind.majority // the first node may have been cut off
+	}
+	second, err := w.send(again, p)
 	if err != nil {
 		return nil, err
 	}

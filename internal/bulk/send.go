@@ -30,6 +30,8 @@ const (
 type params struct {
 	read     client.Read
 	strong   bool // the bucket is strong, and takes no w or dw
+	siblings bool // the operations write to a bucket with siblings
+	retry    bool // an earlier attempt of such a write may have taken effect
 	noTTL    bool
 	degraded bool // a degraded read is a result, and is not repeated
 	// final, if not nil, reports whether a failure is the result of its operation, although it may pass.
@@ -37,9 +39,17 @@ type params struct {
 }
 
 // settles reports whether err is the result of op, so that op is not repeated and other records can still be written.
-func (p params) settles(op client.Op, err error) bool {
+func (p *params) settles(op client.Op, err error) bool {
 	problem, ok := errors.AsType[*client.Problem](err)
 	return ok && (concernsRecord(op, problem) || p.final != nil && p.final(problem))
+}
+
+// noteFailure marks the next attempts as retries, if err leaves the outcome of a write to a bucket with siblings unknown.
+// No failure that may pass is final then, because only the same request is sure to add no second sibling.
+func (p *params) noteFailure(err error) {
+	if p.siblings && errors.Is(err, client.ErrOutcomeUnknown) {
+		p.retry, p.final = true, nil
+	}
 }
 
 var errDegraded = errors.New("too few replicas answered the read")
@@ -101,7 +111,7 @@ func (w *Writer) send(ops []client.Op, p params) ([]client.Result, error) {
 				w.opt.OnRetry(last)
 			}
 		}
-		answers, failures := w.attempt(ctx, ops, p)
+		answers, failures := w.attempt(ctx, ops, &p)
 		var again []client.Op
 		for i, op := range ops {
 			err := failures[i]
@@ -116,6 +126,7 @@ func (w *Writer) send(ops []client.Op, p params) ([]client.Result, error) {
 				return last
 			}
 			open[len(again)], again = open[i], append(again, op)
+			p.noteFailure(err)
 		}
 		if ops = again; len(ops) == 0 {
 			return nil
@@ -165,12 +176,12 @@ func lacksConditions(r client.Result) bool {
 // attempt sends ops once and returns a result and an error for each. If the batch fails as a whole, it sends them one by
 // one: a proxy may hide the route or limit the size, the values that were read may be too large for one answer, and an
 // older node takes conditions only in single requests.
-func (w *Writer) attempt(ctx context.Context, ops []client.Op, p params) ([]client.Result, []error) {
+func (w *Writer) attempt(ctx context.Context, ops []client.Op, p *params) ([]client.Result, []error) {
 	failures := make([]error, len(ops))
 	var batchErr error
 	if time.Now().Unix() >= w.noBatches.Load() && (len(ops) > 1 || lineBytes(ops[0]) <= proxyBytes) {
 		var results []client.Result
-		results, batchErr = w.client.Batch(ctx, ops, client.Batch{Read: p.read, Write: w.writeOptions(p)})
+		results, batchErr = w.client.Batch(ctx, ops, client.Batch{Read: p.read, Write: w.writeOptions(*p)})
 		if batchErr == nil && !slices.ContainsFunc(results, lacksConditions) {
 			for i, r := range results {
 				if r.Problem != nil {
@@ -180,6 +191,7 @@ func (w *Writer) attempt(ctx context.Context, ops []client.Op, p params) ([]clie
 			return results, failures
 		}
 	}
+	p.noteFailure(batchErr)
 	results := make([]client.Result, len(ops))
 	group, singles := errgroup.WithContext(ctx)
 	group.SetLimit(singlesAtOnce)
@@ -188,7 +200,7 @@ func (w *Writer) attempt(ctx context.Context, ops []client.Op, p params) ([]clie
 			if failures[i] = context.Cause(singles); failures[i] != nil {
 				return nil
 			}
-			results[i], failures[i] = w.single(singles, op, p)
+			results[i], failures[i] = w.single(singles, op, *p)
 			if p.settles(op, failures[i]) {
 				return nil
 			}
@@ -215,6 +227,9 @@ func (w *Writer) writeOptions(p params) client.Write {
 	if !p.strong {
 		opt.W, opt.DW = w.opt.W, w.opt.DW
 	}
+	if p.retry {
+		opt.Since = "0"
+	}
 	return opt
 }
 
@@ -240,6 +255,7 @@ func (w *Writer) single(ctx context.Context, op client.Op, p params) (r client.R
 	if written != nil {
 		r = client.Result{
 			Status: http.StatusNoContent, Node: written.Node, Acks: written.Acks, SiblingCount: written.Siblings, Repeated: written.Repeated,
+			Degraded: written.Degraded,
 		}
 	}
 	if p, ok := errors.AsType[*client.Problem](err); ok {

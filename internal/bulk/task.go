@@ -25,11 +25,13 @@ type task struct {
 	step   int    // index of the value that is next
 	result Result
 
-	named    bool           // the ID is the caller's, so an earlier run may have used it
+	named    bool           // the writes are named after the ID, which an earlier run may have used
 	repeated *client.Result // the acknowledgement that made the record start over; nil: none
 	existing Existing       // what this record does with existing values; see choose
+	waits    bool           // the cluster has refused an unchecked write, so the record waits for its replicas
 
 	read      bool             // the key was read in this step
+	unread    bool             // too few replicas answered that read
 	held      []client.Sibling // live values that the read found
 	context   string           // of the read
 	conflicts bool             // the write only asks whether a node remembers it; otherwise the record is refused
@@ -40,12 +42,8 @@ func newTask(r Record, hash uint64) *task {
 	for _, v := range r.Values {
 		size += lineBytes(client.Op{Bucket: r.Bucket, Key: r.Key, Value: v.Bytes, ContentType: v.ContentType})
 	}
-	named := r.ID != ""
-	if !named {
-		r.ID = client.NewIdempotencyKey()
-	}
 	size = max(size, lineBytes(client.Op{Bucket: r.Bucket, Key: r.Key}))
-	return &task{Record: r, hash: hash, named: named, weight: int64(min(size, heldBytes))}
+	return &task{Record: r, hash: hash, named: r.ID != "", weight: int64(min(size, heldBytes))}
 }
 
 func (t *task) finished() bool {
@@ -105,23 +103,26 @@ func (w *Writer) readStep(kind bucketKind, batch []*task) error {
 	var tasks []*task
 	var ops []client.Op
 	for _, t := range batch {
-		t.held, t.context, t.conflicts = nil, "", false
+		t.held, t.context, t.conflicts, t.unread = nil, "", false, false
 		if t.read = w.needsRead(kind, t); t.read {
 			tasks, ops = append(tasks, t), append(ops, client.Op{Op: "get", Bucket: t.Bucket, Key: t.Key})
 		}
 	}
-	results, err := w.read(kind, ops)
+	optional := w.mayGoUnchecked(kind, tasks)
+	results, err := w.read(kind, ops, optional)
 	if err == nil && w.needsEveryReplica(kind) {
 		err = w.findHeld(kind, tasks, ops, results)
 	}
 	for i, r := range results {
 		t := tasks[i]
-		t.context = r.Context
+		t.context, t.unread = r.Context, r.Degraded
 		switch {
 		case r.Status == http.StatusOK:
 			t.held = []client.Sibling{{Value: r.Value, ContentType: r.ContentType, ContentEncoding: r.ContentEncoding, Expires: r.Expires}}
 		case r.Status == http.StatusMultipleChoices:
 			t.held = slices.DeleteFunc(r.Siblings, func(s client.Sibling) bool { return s.Deleted })
+		case optional && replicaAway(r.Problem):
+			t.unread = true
 		case replicaAway(r.Problem):
 			t.result.Outcome, t.result.Err = Refused, fmt.Errorf("%w; try again when all members are up", ErrReplicaAway)
 		case r.Status != http.StatusNotFound:
@@ -200,28 +201,28 @@ func (w *Writer) writeStep(kind bucketKind, batch []*task) error {
 		}
 		t.step++
 	}
-	if err := w.write(tasks[0], ops[0], params{strong: kind.strong}); err != nil {
+	if err := w.write(kind, tasks[0], ops[0], params{strong: kind.strong}); err != nil {
 		return err
 	}
-	return w.write(tasks[1], ops[1], params{strong: kind.strong, noTTL: true})
+	return w.write(kind, tasks[1], ops[1], params{strong: kind.strong, noTTL: true})
 }
 
 // write sends an operation for each task and records its result.
-func (w *Writer) write(tasks []*task, ops []client.Op, p params) error {
+func (w *Writer) write(kind bucketKind, tasks []*task, ops []client.Op, p params) error {
 	if w.opt.DryRun != nil {
 		for i, t := range tasks {
 			t.stored(ops[i], client.Result{})
 		}
 		return nil
 	}
-	results, err := w.send(ops, p)
+	results, err := w.sendWrites(kind, tasks, ops, p)
 	for i, r := range results {
 		t := tasks[i]
 		switch {
 		case t.Once && keyReused(r): // the earlier run's write had another context
 			t.result.Outcome = max(t.result.Outcome, Unchanged)
 		case t.mustStartOver(ops[i], r):
-			t.ID, t.named, t.Resent, t.step, t.result = client.NewIdempotencyKey(), false, false, 0, Result{}
+			t.named, t.Resent, t.step, t.result = false, false, 0, Result{}
 			if r.Repeated {
 				t.repeated = &r
 			}
@@ -229,6 +230,14 @@ func (w *Writer) write(tasks []*task, ops []client.Op, p params) error {
 			t.stored(ops[i], r)
 			if r.SiblingCount > 1 && !t.read {
 				w.mustRead.Store(true)
+			}
+			if r.Degraded || t.unread {
+				w.note(degradedWrites(t.Bucket))
+			}
+		case replicaAway(r.Problem):
+			t.step, t.waits = t.step-1, true
+			if w.opt.OnRetry != nil {
+				w.opt.OnRetry(r.Problem)
 			}
 		case r.Status == http.StatusPreconditionFailed && t.conflicts:
 			t.result.Outcome, t.result.Err = Refused, ErrOtherValue
@@ -297,6 +306,9 @@ func (t *task) nextWrite(kind bucketKind) (op client.Op, needed bool) {
 }
 
 func (t *task) idempotencyKey() string {
+	if !t.named {
+		return client.NewIdempotencyKey()
+	}
 	if t.step == 0 {
 		return digest([]byte(t.ID))
 	}

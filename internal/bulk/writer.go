@@ -35,7 +35,8 @@ type Record struct {
 
 	// ID names the record. The Idempotency-Keys of its writes are made from it, so a write of an earlier run that arrives
 	// late is not doubled. A node that remembers the ID proves nothing about the key: without Once, the Writer then reads the key
-	// again, and writes what it lacks under a new ID. Empty: the Writer makes one.
+	// again, and writes what it lacks under a new key. Without an ID, each write gets a new key. So does a write that an lww
+	// bucket cannot check for earlier attempts.
 	ID string
 	// Resent says that an earlier run may have sent the record under this ID, and got no answer. If the key holds the
 	// value already, the Writer repeats that run's write, to have it acknowledged.
@@ -105,7 +106,8 @@ type WriterOptions struct {
 	Empty bool
 	// NoTTL makes values without Expires last for ever. Otherwise they get the ttl of their bucket.
 	NoTTL bool
-	// SkipUnreadable refuses a record at once if too few of its replicas are alive to read it. Otherwise the Writer waits for them.
+	// SkipUnreadable refuses a record at once if too few of its replicas are alive for a read that it needs. Otherwise the
+	// Writer waits for them.
 	SkipUnreadable bool
 	// NoType and Oversize are as in client.Write.
 	NoType, Oversize bool
