@@ -161,12 +161,14 @@ func (c *benchCmd) checkFiles() error {
 	return nil
 }
 
-// serving returns the URLs to load: those whose nodes answer a read, or all if none does. Without --url, it is the first of these.
+// serving returns the URLs to load: those whose nodes answer a read. Without --url, it is the first of these. If no node does, the
+// probe's key may lack its primaries. The URLs are then those whose nodes say so, or else all.
 func (c *benchCmd) serving(ctx context.Context, notes io.Writer, urls []string) []string {
 	if len(urls) == 1 {
 		return urls
 	}
-	var out []string
+	var out, lacking []string
+	failures := map[string]error{}
 	for _, u := range urls {
 		node, err := c.client([]string{u}, client.Options{Tries: 1})
 		if err == nil {
@@ -174,11 +176,21 @@ func (c *benchCmd) serving(ctx context.Context, notes io.Writer, urls []string) 
 			node.Close()
 		}
 		if unavailable(err) {
-			fmt.Fprintf(notes, "%s is left out: %s\n", withoutCredentials(u), reason(err))
+			if failures[u] = err; lacksReplicas(err) {
+				lacking = append(lacking, u)
+			}
 			continue
 		}
 		if out = append(out, u); len(c.URL) == 0 {
 			break
+		}
+	}
+	if len(out) == 0 {
+		out = lacking
+	}
+	for _, u := range urls {
+		if err := failures[u]; err != nil && !slices.Contains(out, u) {
+			fmt.Fprintf(notes, "%s is left out: %s\n", withoutCredentials(u), reason(err))
 		}
 	}
 	if len(out) == 0 {

@@ -53,7 +53,11 @@ type target struct {
 
 // open connects and returns the bucket with a context bound by the time limit. done keeps the session.
 func (t target) open(ctx context.Context) (b *client.Bucket, bound context.Context, done func(), err error) {
-	opt := client.Options{}
+	return t.openWith(ctx, client.Options{})
+}
+
+// openWith is open with options for the client.
+func (t target) openWith(ctx context.Context, opt client.Options) (b *client.Bucket, bound context.Context, done func(), err error) {
 	var kept *sessionFile
 	if t.Session != "" {
 		if kept, err = openSession(ctx, t.Session); err != nil {

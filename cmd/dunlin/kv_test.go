@@ -100,3 +100,21 @@ func TestGetSaysThatTooFewReplicasAnswered(t *testing.T) {
 		t.Errorf("%q, and beside it %q", &out, &log)
 	}
 }
+
+func TestPutWritesDespiteItsReadUnlessAFlagNeedsIt(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			w.Header().Set("Content-Type", "application/problem+json")
+			w.WriteHeader(http.StatusServiceUnavailable)
+			fmt.Fprint(w, `{"type":"urn:dunlin:problem:quorum-unavailable","status":503}`)
+		} else if r.URL.Query().Get("replace") == "true" {
+			w.Header().Set("Dunlin-Degraded", "true")
+		}
+	}))
+	defer node.Close()
+	s := kvShell{t, node.URL}
+	s.want(0, "too few replicas", "kv", "put", "b", "k", "v")
+	for _, flag := range []string{"--strict", "--r=2", "--if-absent"} {
+		s.want(1, "nothing was written", "kv", "put", "b", "k", "v", flag)
+	}
+}

@@ -76,7 +76,9 @@ type kvPut struct {
 // Help is shown below the flags of put.
 func (kvPut) Help() string {
 	return `The key is read first and its context sent with the write, so that the write replaces what is there,
-several concurrent values, too. A value that another client writes meanwhile is not lost: both stay.` + conditionHelp
+several concurrent values, too. A value that another client writes meanwhile is not lost: both stay.
+If too few replicas answer the read, the value is stored with a warning, and may get a sibling later.
+With --strict, --r or a condition, a failed read fails the command.` + conditionHelp
 }
 
 // writeOptions checks the flags, and returns the options for writing value.
@@ -114,27 +116,37 @@ func (c *kvPut) Run(ctx context.Context, s *streams) error {
 	if err != nil {
 		return err
 	}
-	b, ctx, cancel, err := c.open(ctx)
+	endRead := func() {}
+	b, ctx, cancel, err := c.openWith(ctx, client.Options{OnRetry: func(err error) {
+		if c.writesDespite(err) { // further reads would use up the write's time
+			endRead()
+		}
+	}})
 	if err != nil {
 		return err
 	}
 	defer cancel()
-	replaced := 0
+	replaced, degraded := 0, false
 	// An ETag or a context names what the write replaces. An empty context names nothing.
 	named := c.Context != nil || opt.IfMatch != "" && opt.IfMatch != "*"
 	if !c.Blind && !c.Replace && !named {
-		o, err := b.Get(ctx, c.Key, client.Read{R: c.R, Strict: c.Strict, Sloppy: c.Sloppy, Timeout: c.Timeout})
-		if err != nil && !errors.Is(err, client.ErrNotFound) {
+		reading, stop := context.WithCancel(ctx)
+		defer stop()
+		endRead = stop
+		switch o, err := b.Get(reading, c.Key, client.Read{R: c.R, Strict: c.Strict, Sloppy: c.Sloppy, Timeout: c.Timeout}); {
+		case c.writesDespite(err):
+			opt.Replace = true // the node replaces what it can read, or refuses if the bucket needs the whole read
+		case err != nil && !errors.Is(err, client.ErrNotFound):
 			return c.readFailed(err)
-		}
-		if o != nil {
-			opt.Context, replaced = o.Context, len(o.Siblings)
+		case o != nil:
+			opt.Context, replaced, degraded = o.Context, len(o.Siblings), o.Degraded
 		}
 	}
 	w, err := c.send(ctx, opt, func(ctx context.Context) (*client.Written, error) { return b.Put(ctx, c.Key, value, opt) })
 	if err != nil {
 		return err
 	}
+	w.Degraded = w.Degraded || degraded
 	remark(s.err, w)
 	if c.Output == "json" {
 		return json.NewEncoder(s.out).Encode(versionJSON{w.Context, w.ETag, w.Fence, w.Node, w.Acks})
@@ -147,6 +159,17 @@ func (c *kvPut) Run(ctx context.Context, s *streams) error {
 		fmt.Fprintf(s.out, "the key now has %d concurrent values (siblings); dunlin kv get %s shows them\n", w.Siblings, c.arguments())
 	}
 	return nil
+}
+
+// writesDespite reports whether the read has failed for lack of replicas, and no flag insists on that read.
+func (c *kvPut) writesDespite(err error) bool {
+	return lacksReplicas(err) && !c.Strict && !c.Strong && c.R == "" && c.IfMatch == nil && !c.IfAbsent
+}
+
+// lacksReplicas reports whether a node says that too few replicas of a key are alive, or have answered in time.
+func lacksReplicas(err error) bool {
+	p, ok := errors.AsType[*client.Problem](err)
+	return ok && (p.Type == "urn:dunlin:problem:quorum-unavailable" || p.Type == "urn:dunlin:problem:quorum-timeout")
 }
 
 // readFailed explains a failure of the read before the write. It offers --blind only if the write alone may succeed.
