@@ -114,7 +114,8 @@ func (r *restorer) writesWithoutMajority(t *target) bool {
 	n, _ := t.have["n"].(float64)
 	majority, down := int(n)/2+1, len(r.down())
 	plain := t.have["type"] == nil && t.want["type"] == nil && t.want["consistency"] == nil
-	return plain && r.Existing != Keep && down > 0 && int(n)-down < majority && len(r.members)-down >= majority
+	sloppy := t.have["sloppy"] != false && t.want["sloppy"] != false
+	return plain && sloppy && r.Existing != Keep && down > 0 && int(n)-down < majority && len(r.members)-down >= majority
 }
 
 func listsKey(ctx context.Context, b *client.Bucket, opt client.List) (bool, error) {

@@ -15,7 +15,7 @@ import (
 // mayGoUnchecked reports whether the next writes of the tasks may do without a check. Keep is a condition, so it needs its read.
 func (w *Writer) mayGoUnchecked(kind bucketKind, tasks []*task) bool {
 	waits := slices.ContainsFunc(tasks, func(t *task) bool { return t.waits })
-	return !kind.strong && kind.typeName == "" && w.opt.Existing != Keep && !waits
+	return !kind.strong && !kind.strict && kind.typeName == "" && w.opt.Existing != Keep && !waits
 }
 
 // sendWrites is send for the writes of tasks. If a result matches replicaAway, its task must wait and repeat its step.

@@ -87,3 +87,13 @@ func TestAWriteWithAnUnknownOutcomeIsRepeatedWithSince(t *testing.T) {
 		t.Errorf("sent %v", *sent)
 	}
 }
+
+func TestAStrictBucketGetsNoUncheckedWrite(t *testing.T) {
+	c := testnode.Start(t)
+	setProperties(t, c.Bucket("b"), client.Properties{"sloppy": false})
+	down, sent := failingPuts(t, c, "none")
+	r := writeAll(t, down, WriterOptions{Existing: Replace, SkipUnreadable: true}, textRecord("b", "k", "v"))["k"]
+	if !errors.Is(r.Err, ErrReplicaAway) || len(*sent) > 0 {
+		t.Errorf("%+v; sent %v", r, *sent)
+	}
+}

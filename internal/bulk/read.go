@@ -25,6 +25,7 @@ type bucketKind struct {
 	siblings   bool // a write without a context replaces nothing
 	overwrites bool // a write replaces what the key holds
 	strong     bool
+	strict     bool   // the bucket has sloppy=false
 	typeName   string // empty: the bucket has no type
 	hasTTL     bool
 	noTTL      bool // the bucket has no ttl
@@ -79,7 +80,7 @@ func askKind(ctx context.Context, c *client.Client, bucket string, assumed func(
 	kind.typeName, _ = p["type"].(string)
 	kind.strong, kind.hasTTL, kind.noTTL = p["consistency"] == "strong", p["ttl"] != nil, p["ttl"] == nil
 	kind.overwrites = kind.strong || kind.typeName != "" || p["conflict"] == "lww"
-	kind.siblings = !kind.overwrites
+	kind.siblings, kind.strict = !kind.overwrites, p["sloppy"] == false
 	kind.majoritySeesAll = regionErr == nil && region == "" && isMajority(p["w"], p["n"])
 	kind.readsFew = !kind.strong && !isMajority(p["r"], p["n"])
 	return kind, err
