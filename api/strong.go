@@ -112,8 +112,8 @@ func boundOf(q web.Query, name string) (*int64, *web.Problem) {
 	return &n, nil
 }
 
-// checkStrongOptions refuses since, min and max where the write could not obey them. Other buckets than strong ones take any since as the mark of a
-// retry, so that a client may send it with every retry.
+// checkStrongOptions refuses since, min and max where the write could not obey them. Other buckets than strong ones take any since as
+// the mark of a retry, so that a client may send it with every retry.
 func (wr *write) checkStrongOptions() *web.Problem {
 	if wr.Since != nil && wr.IdempotencyKey == "" {
 		return web.BadParameter("since", "since marks a retry, which needs the Idempotency-Key of the first attempt")

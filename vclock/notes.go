@@ -83,9 +83,9 @@ func dropRetired(siblings []Sibling, retired []Retired) []Sibling {
 	})
 }
 
-// Purge drops retired ids noted before the Unix milliseconds cutoff, and of the others all but the latest keep. It spares those of the latest
-// 64 retried requests. It is local housekeeping, no part of Merge: a replica that purges later hands the id on once more, harmlessly.
-// Dates more than 25 hours after cutoff come from a clock that was wrong, and count as the oldest.
+// Purge drops retired ids noted before the Unix milliseconds cutoff, and of the others all but the latest keep. It spares those of the
+// latest 64 retried requests. It is local housekeeping, no part of Merge: a replica that purges later hands the id on once more,
+// harmlessly. Dates more than 25 hours after cutoff come from a clock that was wrong, and count as the oldest.
 func (o Object) Purge(cutoff int64, keep int) Object {
 	if len(o.Retired) <= min(keep, maxPins) && !slices.ContainsFunc(o.Retired, func(r Retired) bool { return r.At < cutoff }) {
 		return o

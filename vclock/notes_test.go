@@ -50,7 +50,8 @@ func TestAKeyKeepsTheLatestRetries(t *testing.T) {
 	}
 }
 
-// Three requests are retried on four replicas that rarely meet, and each attempt replaces what it finds. Their notes never remove all values.
+// Three requests are retried on four replicas that rarely meet, and each attempt replaces what it finds.
+// Their notes never remove all values.
 func TestRetriesNeverRemoveEachOther(t *testing.T) {
 	for seed := range tier.Seeds(40_000) {
 		rnd := rand.New(rand.NewPCG(seed, 1))

@@ -6,8 +6,6 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
-	"strings"
-	"time"
 
 	"github.com/google/uuid"
 
@@ -24,31 +22,6 @@ func (w *Write) newID() vclock.WriteID {
 		op = "delete"
 	}
 	return clientID(w.IdempotencyKey, []byte(op), []byte(w.Bucket), []byte(w.Key), []byte(w.ContentType), w.Value)
-}
-
-// maxAttemptAge bounds how far the clock of a client can set a write's stamp back.
-const maxAttemptAge = 10 * time.Minute
-
-// firstAttempt returns coordinator.PutRequest.FirstAttempt. An Idempotency-Key that begins with a UUID of version 7 has that date.
-// A proxy that resends the request resends the date, too.
-func (p *plain) firstAttempt(w *Write) int64 {
-	const length = 36
-	key := strings.TrimPrefix(w.IdempotencyKey, `"`) // some libraries send the header as a quoted string
-	if !p.lastWriteWins || len(key) < length {
-		return 0
-	}
-	id, err := uuid.Parse(key[:length])
-	if err != nil || id.Version() != 7 || id.Variant() != uuid.RFC4122 {
-		return 0
-	}
-	first, now := time.Unix(id.Time().UnixTime()), p.now()
-	switch {
-	case now.Sub(first).Abs() <= maxAttemptAge:
-		return first.UnixMilli()
-	case w.Since != nil: // a retry of unknown age
-		return 0
-	}
-	return now.UnixMilli() // the client's clock is wrong
 }
 
 func randomID() (id vclock.WriteID) {

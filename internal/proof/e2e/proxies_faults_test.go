@@ -32,7 +32,9 @@ func TestProxiesUnderFaults(t *testing.T) {
 	for i := range 3 {
 		c.nodes = append(c.nodes, fmt.Sprintf("127.0.0.1:%d", base+1+i))
 	}
-	for bucket, properties := range map[string]string{"views": `{"type":"counter"}`, "bank": `{"consistency":"strong"}`} {
+	for bucket, properties := range map[string]string{
+		"views": `{"type":"counter"}`, "bank": `{"consistency":"strong"}`, "cache": `{"conflict":"lww"}`,
+	} {
 		poll.Eventually(t, time.Minute, "the bucket exists", func() error {
 			return answers(t, 200, "PUT", c.url(0, "/buckets/"+bucket), properties)
 		})
@@ -107,6 +109,7 @@ func (c proxied) cutOff(t *testing.T) {
 		for range 5 {
 			round(t, base, "/kv/views/cut")
 		}
+		want(t, 204, "PUT", base+"/kv/cache/k?r=3", "v") // without R primaries, the proxy's key must have a date
 	})
 	expect(t, 200, "POST", c.lab+"/heal", "")
 	c.wantCount(t, "/kv/views/cut", 2*10*3)

@@ -21,6 +21,9 @@ func TestTheDateOfAFirstAttempt(t *testing.T) {
 		"a prompt retry": {key: key, age: time.Minute, retry: true, want: date},
 		"a wrong clock":  {key: key, age: time.Hour, want: date + time.Hour.Milliseconds()},
 		"a late retry":   {key: key, age: time.Hour, retry: true},
+		"of HAProxy":     {key: "1765231558657-a-b", want: date},
+		"of nginx":       {key: "1765231558.657-a", want: date},
+		"another number": {key: "4006381333931-a"},
 		"version 4":      {key: strings.Replace(key, "-7", "-4", 1)},
 		"cut short":      {key: key[:35]},
 		"no UUID":        {key: strings.Repeat("7", 40)},
@@ -34,4 +37,16 @@ func TestTheDateOfAFirstAttempt(t *testing.T) {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}
+}
+
+func FuzzFirstAttempt(f *testing.F) {
+	f.Add("019b0000-0001-7abc-8def-0123456789ab")
+	f.Add("1765231558.657-a")
+	now := time.UnixMilli(1765231558657)
+	p := plain{lastWriteWins: true, now: func() time.Time { return now }}
+	f.Fuzz(func(t *testing.T, key string) {
+		if at := p.firstAttempt(&Write{IdempotencyKey: key}); at != 0 && now.Sub(time.UnixMilli(at)).Abs() > maxAttemptAge {
+			t.Errorf("%q dates a write at %d", key, at)
+		}
+	})
 }
