@@ -41,9 +41,35 @@ func (c *Coordinator) forPeer(id vclock.WriteID) vclock.WriteID {
 	return vclock.WriteID{}
 }
 
-// shows reports whether the read has found that a write's request was applied, as vclock.Write.AppliedTo does. If the read named the
+// Shows reports whether the read has found that a write's request was applied, as vclock.Write.AppliedTo does. If the read named the
 // request, the memory of the replicas counts, too.
-func (r *GetResult) shows(w vclock.Write, since int64) (bool, error) {
+func (r *GetResult) Shows(w vclock.Write, since int64) (bool, error) {
 	known, err := w.AppliedTo(r.Object, since)
 	return known || err == nil && r.history == alreadyReplaced && !r.Object.IsZero(), err
+}
+
+// dated reports whether the write may take the stamp of its first attempt, in place of a check for that attempt.
+func (r *PutRequest) dated() bool { return r.Sloppy && r.Write.LastWriteWins && r.FirstAttempt != 0 }
+
+// mayBeSplit reports whether enough members of this region are away to have acknowledged an attempt among themselves.
+func (s *putShell) mayBeSplit() bool {
+	e, away := s.op.epochs, 0
+	for _, m := range e.Members() {
+		if !s.c.peers.Up(e, m.ID) && regionOf(e, m.ID) == regionOf(e, s.c.deps.Self) {
+			away++
+		}
+	}
+	return away >= 2
+}
+
+// backdated returns a last-write-wins write with the stamp of its first attempt. The write still tops what the read has found, because
+// its client's clock may be slow. A known retry tops only what its client has seen.
+func backdated(w vclock.Write, found vclock.Object, first int64) vclock.Write {
+	if !w.Retry {
+		return w.After(found, first)
+	}
+	if w.ContextRead {
+		w.Context = vclock.Context{}
+	}
+	return w.After(vclock.Object{}, first)
 }

@@ -47,7 +47,7 @@ func TestAStrandedAttemptStaysReplaced(t *testing.T) {
 				k.strand(c, x)
 				k.update(a, 1)
 				if x.Write.Retry = s.marked; s.rereads {
-					x.Write.Context = k.read(a).Context
+					x.Write.Context, x.Write.ContextRead = k.read(a).Context, true
 				}
 				if s.grouped {
 					x.Bucket, x.W, x.R = "b", 2, 2
@@ -113,5 +113,55 @@ func TestFirstAttemptsLeaveNoLastingNote(t *testing.T) {
 		if err != nil || slices.ContainsFunc(got.Object.Retired, got.Object.Lasts) {
 			t.Errorf("notes: %v; error: %v", got.Object.Retired, err)
 		}
+	})
+}
+
+// showsOnly checks that all replicas together show the value of one request.
+func (b *busyKey) showsOnly(req PutRequest) {
+	b.t.Helper()
+	time.Sleep(time.Minute) // suspicions end
+	got, err := b.get(b.own[0], "k", 3)
+	if live := got.Object.Answer(time.Now().UnixMilli(), b.lww).Live; err != nil || len(live) != 1 || live[0].ID != req.Write.ID {
+		b.t.Errorf("the key holds %v, want %s; error: %v", values(got.Object), req.Write.Value, err)
+	}
+}
+
+// x stays on c with the stamp of c. With the date of the client's slow clock, the later y would lose to that copy.
+func TestOneAbsentNodeBackdatesNoWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		defer w.close()
+		k := newBusyKey(w, true, 0)
+		a, c := k.own[0], k.own[2]
+		request := func() PutRequest {
+			req := k.request(k.read(a).Context)
+			req.Sloppy, req.FirstAttempt = true, time.Now().Add(-time.Minute).UnixMilli()
+			return req
+		}
+		k.strand(c, request())
+		y := request()
+		k.send(a, y)
+		k.comesBack(c)
+		k.showsOnly(y)
+	})
+}
+
+// x replaces a retried value, and stays on c, whose clock is fast. No note removes that copy, so the retry needs the same dot.
+func TestARetryWithItsClientsContextKeepsItsDot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		defer w.close()
+		k := newBusyKey(w, false, 0)
+		a, c := k.own[0], k.own[2]
+		retried := k.request(k.read(a).Context)
+		retried.Write.Retry = true
+		k.send(a, retried)
+		c.ahead = time.Minute
+		x := k.request(k.read(a).Context)
+		k.strand(c, x)
+		k.send(a, x)
+		y := k.update(a, 1)
+		k.comesBack(c)
+		k.showsOnly(y)
 	})
 }

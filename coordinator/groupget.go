@@ -95,12 +95,12 @@ func (c *Coordinator) readGroup(ctx context.Context, reqs []GetRequest) []groupR
 		if len(chosen) < read.want {
 			continue
 		}
-		m := readMessage{epoch: r.Epoch(), bucket: k.Bucket, key: k.Key, mode: readFull, request: c.forPeer(req.request)}
+		m := readMessage{epoch: r.Epoch(), bucket: k.Bucket, key: k.Key, mode: readFull, request: c.forPeer(req.Request)}
 		for _, id := range chosen {
 			if id != c.deps.Self {
 				c.metrics.reads[peer.LocalityOf(e, here, id)].Inc()
 				asks.add(id, m.encode(), read)
-			} else if !c.readOwn(r, k, req.request, read) {
+			} else if !c.readOwn(r, k, req.Request, read) {
 				break
 			}
 			m.mode = readDigest

@@ -21,7 +21,7 @@ func TestPutMessageRoundTrip(t *testing.T) {
 		Bucket: "b", Key: "k\x00", HasContext: true, W: 2, DW: 1, PW: 3, R: 2, Sloppy: true, ReturnBody: true, FirstAttempt: 66,
 		Write: vclock.Write{
 			Value: []byte("v"), ContentType: "text/plain", Deleted: true, Expiry: 77, ID: clientID(4), LastWriteWins: true, Oversize: true,
-			Context: vclock.Context{Vector: vclock.VersionVector{d}, Stamp: 9, IDs: []vclock.WriteID{clientID(5)}}, Retry: true,
+			Context: vclock.Context{Vector: vclock.VersionVector{d}, Stamp: 9, IDs: []vclock.WriteID{clientID(5)}}, Retry: true, ContextRead: true,
 		},
 	}
 	m := putMessage{epoch: 5, budget: 1234, req: req}

@@ -15,7 +15,7 @@ func attempt(t *testing.T, cur Record, request int, retry bool, now int64) Recor
 		Node: [16]byte{1}, Incarnation: 1, Now: now, Stamp: StampAt(now), Limits: DefaultLimits(1),
 		Birth: func() Birth { return Birth{Millis: uint64(now)} },
 	}
-	w := Write{ID: numbered(request), Context: cur.Answer(now, false).Context, Retry: retry}
+	w := Write{ID: numbered(request), Context: cur.Answer(now, false).Context, ContextRead: true, Retry: retry}
 	minted, err := m.Mint(cur, w.After(cur.Object, now))
 	if err != nil {
 		t.Fatal(err)

@@ -87,6 +87,7 @@ func (o Object) IsZero() bool {
 // sibling that both hold, or that one holds and the other's context does not cover (what is covered and not held
 // was superseded). A sibling whose id is retired by a later write goes; its dot stays covered. Of all that was ever
 // written, the latest by its stamp cannot go by that: so two writes that retire each other's ids are never both lost.
+// DESIGN.md has the limit of that for pinned requests.
 //
 // Merge is commutative, associative and idempotent. One case depends on the order: a retried request was replaced, and has two
 // further copies with one dot, from before and after that. The later copy then stays or goes, and replicas still converge.

@@ -36,7 +36,7 @@ func (m Minter) dot(cur Record, w Write) (Dot, Own) {
 func (w Write) After(o Object, begin int64) Write {
 	// A dot that somebody has seen already would let the write vanish there: it came before, and is forgotten. Two coordinators that look
 	// for the same request shall decide alike.
-	w.Begin, w.OwnDot = begin, !w.DotTaken(o.Context, begin) && o.Context.requests() < maxRequests && !w.retriesOverRetry(o)
+	w.Begin, w.OwnDot = begin, !w.DotTaken(o.Context, begin) && o.Context.requests() < maxRequests && !w.retriesOverRetry(o, begin)
 	w.Stamp = max(StampAt(begin)-1, o.latest(begin+maxAhead.Milliseconds())+1)
 	// What the look did not top must be replaced, whatever the clock says at the minting. So the write names it.
 	if w.LastWriteWins && slices.ContainsFunc(o.Siblings, func(s Sibling) bool { return s.Stamp > w.Stamp }) {
@@ -48,11 +48,11 @@ func (w Write) After(o Object, begin int64) Write {
 	return w
 }
 
-// retriesOverRetry reports whether the write is a retry, and replaces a sibling of o that was retried, too. Attempts of the write may have
+// retriesOverRetry reports whether the write is a retry, and replaces a sibling of o that was retried lately. Its attempts may have
 // read different stamps of that sibling. If the attempts shared a dot, the notes of the two requests could remove both.
-func (w Write) retriesOverRetry(o Object) bool {
-	return w.Retry && slices.ContainsFunc(o.Siblings, func(s Sibling) bool {
-		return w.Context.Vector.Covers(s.Dot) && pinned(o.Retired, s.ID)
+func (w Write) retriesOverRetry(o Object, now int64) bool {
+	return w.Retry && w.ContextRead && slices.ContainsFunc(o.Siblings, func(s Sibling) bool {
+		return w.Context.Vector.Covers(s.Dot) && pinned(o.Retired, s.ID) && s.Stamp.Millis() >= now-RetryWindow.Milliseconds()
 	})
 }
 

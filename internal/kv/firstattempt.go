@@ -14,7 +14,7 @@ const maxAttemptAge = 10 * time.Minute
 // firstAttempt returns coordinator.PutRequest.FirstAttempt, from the start of the Idempotency-Key. A proxy that resends the request
 // resends that date, too.
 func (p *plain) firstAttempt(w *Write) int64 {
-	if !p.lastWriteWins || w.IdempotencyKey == "" {
+	if !p.lastWriteWins || w.IdempotencyKey == "" || w.Conditions.Given() { // a condition keeps its need for R primaries
 		return 0
 	}
 	key := strings.TrimPrefix(w.IdempotencyKey, `"`) // some libraries send the header as a quoted string
@@ -22,13 +22,10 @@ func (p *plain) firstAttempt(w *Write) int64 {
 	if !isUUID {
 		first = timeOfDigits(key)
 	}
-	switch now := p.now(); {
-	case now.Sub(first).Abs() <= maxAttemptAge:
-		return first.UnixMilli()
-	case isUUID && w.Since == nil: // the client's clock is wrong
-		return now.UnixMilli()
+	if p.now().Sub(first).Abs() > maxAttemptAge {
+		return 0
 	}
-	return 0
+	return first.UnixMilli()
 }
 
 // timeOfUUID reads the UUID of version 7 with which a key begins.

@@ -9,18 +9,18 @@ import (
 func TestTheDateOfAFirstAttempt(t *testing.T) {
 	const key, date = "019b0000-0001-7abc-8def-0123456789ab", 0x019b00000001
 	for name, c := range map[string]struct {
-		key   string
-		age   time.Duration
-		retry bool
-		want  int64
+		key        string
+		age        time.Duration
+		conditions Conditions
+		want       int64
 	}{
 		"fresh":          {key: key, age: time.Second, want: date},
 		"in capitals":    {key: strings.ToUpper(key), want: date},
 		"in quotes":      {key: `"` + key + `"`, want: date},
 		"with a suffix":  {key: key + "-17", want: date},
-		"a prompt retry": {key: key, age: time.Minute, retry: true, want: date},
-		"a wrong clock":  {key: key, age: time.Hour, want: date + time.Hour.Milliseconds()},
-		"a late retry":   {key: key, age: time.Hour, retry: true},
+		"old":            {key: key, age: time.Hour},
+		"ahead":          {key: key, age: -time.Hour},
+		"conditional":    {key: key, conditions: Conditions{Match: &Versions{Any: true}}},
 		"of HAProxy":     {key: "1765231558657-a-b", want: date},
 		"of nginx":       {key: "1765231558.657-a", want: date},
 		"another number": {key: "4006381333931-a"},
@@ -29,10 +29,7 @@ func TestTheDateOfAFirstAttempt(t *testing.T) {
 		"no UUID":        {key: strings.Repeat("7", 40)},
 	} {
 		p := plain{lastWriteWins: true, now: func() time.Time { return time.UnixMilli(date).Add(c.age) }}
-		w := Write{IdempotencyKey: c.key}
-		if c.retry {
-			w.Since = new(uint64)
-		}
+		w := Write{IdempotencyKey: c.key, Conditions: c.conditions}
 		if got := p.firstAttempt(&w); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}

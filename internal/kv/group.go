@@ -135,7 +135,9 @@ func (s *Service) readFirstInGroup(ctx context.Context, group []groupWrite, done
 		if w.dependsOnRead() {
 			got, err := results[0], ErrAlone
 			if results = results[1:]; got != nil {
-				w.found, err = w.kind.applyRead(w.Write, *got)
+				if w.found, err = w.kind.applyRead(w.Write, *got); w.mayHaveMetCondition(*got, err) {
+					err = ErrAlone
+				}
 			}
 			if err != nil {
 				done(w.index, Result{}, err)

@@ -31,7 +31,7 @@ func (l *lastWriter) raiseStamp(ctx context.Context, w *Write) {
 	if err != nil {
 		return // the clocks decide
 	}
-	if applied, err := l.applied(w, res.Object); !applied && err == nil {
+	if applied, err := l.applied(w, res); !applied && err == nil {
 		w.Context.Stamp = max(w.Context.Stamp, res.Object.Answer(0, true).Context.Stamp)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os/exec"
 	"strconv"
+	"strings"
 
 	"github.com/dunlindb/dunlin/client"
 )
@@ -34,8 +35,9 @@ var tableOperations = map[string]tableOperation{
 	"PUT with an Idempotency-Key": {verb: "PUT", header: "Idempotency-Key"},
 	"PUT with If-Match":           {verb: "PUT", header: "If-Match"},
 
-	"PUT of an absent key with If-None-Match": {verb: "PUT", header: "If-None-Match", absent: true},
-	"PUT of an absent key":                    {verb: "PUT", query: "replace=true", absent: true},
+	"PUT with If-Match and an Idempotency-Key": {verb: "PUT", header: "If-Match Idempotency-Key"},
+	"PUT of an absent key with If-None-Match":  {verb: "PUT", header: "If-None-Match", absent: true},
+	"PUT of an absent key":                     {verb: "PUT", query: "replace=true", absent: true},
 
 	"DELETE":                  {verb: "DELETE"},
 	"DELETE with a context":   {verb: "DELETE", header: "Dunlin-Context"},
@@ -72,7 +74,11 @@ func (op tableOperation) headers(x *cellTrial) map[string]string {
 	values := map[string]string{
 		"Idempotency-Key": client.NewIdempotencyKey(), "If-Match": x.before.ETag, "If-None-Match": "*", "Dunlin-Context": x.before.Context,
 	}
-	return map[string]string{op.header: cmp.Or(values[op.header], "missing")} // an empty header would be left out unnoticed
+	headers := map[string]string{}
+	for name := range strings.FieldsSeq(op.header) {
+		headers[name] = cmp.Or(values[name], "missing") // an empty header would be left out unnoticed
+	}
+	return headers
 }
 
 func (c *outageCluster) sendByCurl(op tableOperation, x *cellTrial) (int, string) {

@@ -60,8 +60,8 @@ func TestTwoNodesTakeEveryOrdinaryWrite(t *testing.T) {
 			if said := w.put(w.members[0], path+"?replace=true", "first", datedKey(0)); said != (status == 503) {
 				t.Errorf("%s: a read gets %d, and the write is degraded: %v", path, status, said)
 			}
-			w.put(w.members[1], path+"?replace=true&r=all", "second", datedKey(time.Hour))
-			w.put(w.members[0], path+"?replace=true&session=true", "third", datedKey(-24*time.Hour))
+			w.put(w.members[1], path+"?replace=true&r=all", "second", datedKey(5*time.Minute))
+			w.put(w.members[0], path+"?replace=true&session=true", "third", datedKey(-5*time.Minute))
 			w.put(w.members[1], path+"?replace=true", "last", datedKey(-time.Minute))
 		}
 		if degraded < 10 {
@@ -83,6 +83,10 @@ func TestAResentWriteDoesNotWinAcrossASplit(t *testing.T) {
 			path, first := fmt.Sprint("/kv/lww/k", i), datedKey(0)
 			w.put(sides[i%2], path, "first", first)
 			w.put(sides[i%2], path, "later", datedKey(0))
+			if i >= 20 { // a marked retry also loses to the later writes that it can read
+				w.put(sides[1-i%2], path, "later", datedKey(0))
+				path += "?since=0&replace=true"
+			}
 			w.put(sides[1-i%2], path, "first", first)
 		}
 		heal()
@@ -95,7 +99,7 @@ func TestAResentWriteDoesNotWinAcrossASplit(t *testing.T) {
 func TestALateRetryOnABusyKeyIsRecognized(t *testing.T) {
 	inWard(t, 3, func(w ward) {
 		const path = "/kv/b/k?replace=true"
-		w.put(w.members[2], path, "first", http.Header{"Idempotency-Key": {"first"}})
+		w.put(w.members[2], path, "first", http.Header{"Idempotency-Key": {"first"}, "If-None-Match": {"*"}})
 		w.must(w.members[2].crash(false))
 		for i := range 100 {
 			w.putOnce(path, "later", fmt.Sprint(i))
@@ -103,6 +107,7 @@ func TestALateRetryOnABusyKeyIsRecognized(t *testing.T) {
 		if !w.putOnce(path, "first", "first") {
 			t.Error("the retry is a new write")
 		}
+		w.put(w.members[1], path, "first", http.Header{"Idempotency-Key": {"first"}, "If-None-Match": {"*"}})
 		w.expect(w.members[1], "GET /kv/b/k", "", atOnce, 200, "later")
 	})
 }
