@@ -74,7 +74,8 @@ func (c *getCore) addAnswer(i int, a answer) {
 		*same = a.object
 	}
 	c.replicas[i].state, c.replicas[i].answer = acked, a
-	c.round, c.history = min(c.round, a.round), max(c.history, a.history)
+	c.round = min(c.round, a.round)
+	c.history = max(c.history, a.history)
 }
 
 // object returns the copy with that digest, or nil if none was seen.

@@ -103,7 +103,7 @@ var feedRules = proofs{
 		"internal/storage/changelog/commit.go", "!ch.repeats && s.expiries", "!ch.repeats && !PLANTED && s.expiries",
 	}, "internal/storage TestExpiryIsLoggedASecondLater"}, {mutant{
 		"feed-15-reaping-unlogged", "the reaping of an expired value makes no entry",
-		"internal/storage/logs.go", "return e.old.header.Life.Expiry == 0", "return PLANTED || e.old.header.Life.Expiry == 0",
+		"internal/storage/logs.go", "return pruned || e.old.header.Life.Expiry == 0", "return PLANTED || pruned || e.old.header.Life.Expiry == 0",
 	}, "internal/storage TestReapingOfAnExpiredValueIsLogged"}, {mutant{
 		"feed-16-no-watch", "a scan leaves no watch",
 		"internal/feed/scan.go", "	if q.watch {", "	if q.watch && !PLANTED {",

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"go/parser"
 	"go/token"
@@ -41,13 +42,15 @@ var packageClause = regexp.MustCompile(`(?m)^package (\w+)$`)
 // plant returns the files that are changed or added, by path from the module's root, with every bug in its place.
 func plant() (map[string]string, error) {
 	files := map[string]string{}
+	var unfit []error
 	for _, m := range allPieces() {
 		original, err := os.ReadFile(filepath.Join(root, m.file))
 		if err != nil {
 			return nil, err
 		}
 		if n := strings.Count(string(original), m.old); n != 1 {
-			return nil, fmt.Errorf("%s: what it replaces is %d times in %s; adapt the mutant to the code", m.name, n, m.file)
+			unfit = append(unfit, fmt.Errorf("%s: what it replaces is %d times in %s; adapt the mutant to the code", m.name, n, m.file))
+			continue
 		}
 		if files[m.file] == "" {
 			files[m.file] = string(original)
@@ -59,7 +62,7 @@ func plant() (map[string]string, error) {
 		files[m.file] = strings.Replace(files[m.file], m.old, changed, 1)
 		files[path.Join(path.Dir(m.file), "planted.go")] = fmt.Sprintf(planted, packageClause.FindStringSubmatch(string(original))[1])
 	}
-	return files, nil
+	return files, errors.Join(unfit...)
 }
 
 // none is no bug: nothing may be found with it, or what is found with one proves nothing.

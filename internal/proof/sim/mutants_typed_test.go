@@ -21,7 +21,7 @@ var typedRules = proofs{
 		"coordinator/change.go", "needsPrimary && got.primaries == 0:", "needsPrimary && got.primaries == 0 && !PLANTED:",
 	}, removals}, {mutant{
 		"typed-degraded-silent", "a change does not say that its read fell short",
-		"coordinator/change.go", "res.Degraded = err == nil && got.Degraded", "res.Degraded = err == nil && got.Degraded && !PLANTED",
+		"coordinator/change.go", "s.degraded = got.Degraded", "s.degraded = got.Degraded && !PLANTED",
 	}, removals}, {mutant{
 		"typed-stored-alone", "a node stores a write although it has learned that it cannot reach W",
 		"coordinator/putlook.go", "if s.replaceDownPrimaries(); s.core.impossible() {",
