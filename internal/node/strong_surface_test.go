@@ -184,7 +184,7 @@ func strongRefusals(t *testing.T, nodes []*Node) {
 		"PUT /kv/s/k?w=2", "PUT /kv/s/k?dw=0", "PUT /kv/s/k?pw=1", "DELETE /kv/s/k?r=2", "PUT /kv/s/k?sloppy=true", "GET /kv/s/k?r=1",
 		"GET /kv/s/k?pr=2", "GET /kv/s/k?max_staleness=1s", "GET /kv/s?r=1", "GET /kv/s/k?consistency=weak", "PUT /kv/s/k?since=0",
 		"POST /kv/s/k?add=1&min=2&max=1", "POST /kv/s/k?add=1&min=x", "POST /kv/s/k?add=1.5", "POST /kv/s/k?min=0", "POST /kv/s/k", "PATCH /kv/s/k",
-		"PUT /kv/s/k?w=each", "PUT /kv/s/k?w=all", "PUT /kv/s/k?w=quorum&pw=quorum", "GET /kv/s?r=one",
+		"PUT /kv/s/k?w=each", "PUT /kv/s/k?w=all", "PUT /kv/s/k?w=quorum&pw=all", "GET /kv/s?r=one",
 	} {
 		askNode(t, n, request, "").is(t, 400)
 	}
@@ -195,6 +195,9 @@ func strongRefusals(t *testing.T, nodes []*Node) {
 		askNode(t, n, request, "").is(t, 409, "not-strong")
 	}
 	for _, word := range []string{"quorum", "local", "Local"} {
+		askNode(t, n, "PUT /kv/s/primaries?pw="+word+"&dw="+word, "x").is(t, 204)
+		askNode(t, n, "GET /kv/s/primaries?pr="+word, "").is(t, 200)
+		askNode(t, n, "DELETE /kv/s/primaries?pw="+word, "").is(t, 204)
 		askNode(t, n, "PUT /kv/s/w?w="+word, "1").is(t, 204)
 		askNode(t, n, "POST /kv/s/w?add=1&w="+word+"&r="+word, "").is(t, 200, "2")
 		askNode(t, n, "GET /kv/s/w?r="+word, "").is(t, 200, "2")
