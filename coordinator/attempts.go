@@ -62,12 +62,8 @@ func (s *putShell) mayBeSplit() bool {
 	return away >= 2
 }
 
-// backdated returns a last-write-wins write with the stamp of its first attempt. The write still tops what the read has found, because
-// its client's clock may be slow. A known retry tops only what its client has seen.
-func backdated(w vclock.Write, found vclock.Object, first int64) vclock.Write {
-	if !w.Retry {
-		return w.After(found, first)
-	}
+// asFirstAttempt returns a last-write-wins retry with the stamp of its first attempt. The retry tops only what its client has seen.
+func asFirstAttempt(w vclock.Write, first int64) vclock.Write {
 	if w.ContextRead {
 		w.Context = vclock.Context{}
 	}

@@ -34,7 +34,7 @@ type writing struct {
 	acking     `embed:""`
 	conditions `embed:""`
 	Context    *string `placeholder:"TOKEN" help:"Replace exactly what was read with this context."`
-	ID         string  `name:"idempotency-key" placeholder:"TEXT" help:"Name of this write: sent again within an hour, and before 64 later writes of the key, it has no second effect."`
+	ID         string  `name:"idempotency-key" placeholder:"TEXT" help:"Name of this write: sent again within an hour, and before 64 later writes of the key, it has no second effect. In an lww bucket, a UUID of version 7 needs fewer replicas than another name."`
 }
 
 func (o writing) options(t target) (client.Write, error) {
@@ -78,7 +78,7 @@ func (kvPut) Help() string {
 	return `The key is read first and its context sent with the write, so that the write replaces what is there,
 several concurrent values, too. A value that another client writes meanwhile is not lost: both stay.
 If too few replicas answer the read, the value is stored with a warning, and may get a sibling later.
-With --strict, --r or a condition, a failed read fails the command.` + conditionHelp
+With --strict, a condition, or --r without --replace, a failed read fails the command.` + conditionHelp
 }
 
 // writeOptions checks the flags, and returns the options for writing value.

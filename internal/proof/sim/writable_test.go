@@ -83,8 +83,10 @@ func TestAResentWriteDoesNotWinAcrossASplit(t *testing.T) {
 			path, first := fmt.Sprint("/kv/lww/k", i), datedKey(0)
 			w.put(sides[i%2], path, "first", first)
 			w.put(sides[i%2], path, "later", datedKey(0))
-			if i >= 20 { // a marked retry also loses to the later writes that it can read
-				w.put(sides[1-i%2], path, "later", datedKey(0))
+			if i >= 20 {
+				if status, _, _ := w.sendWith(sides[1-i%2], "GET", path, "", http.Header{}); status == 503 {
+					w.put(sides[1-i%2], path, "later", datedKey(0)) // an unchecked retry also loses to the later writes that it can read
+				}
 				path += "?since=0&replace=true"
 			}
 			w.put(sides[1-i%2], path, "first", first)
@@ -92,6 +94,53 @@ func TestAResentWriteDoesNotWinAcrossASplit(t *testing.T) {
 		heal()
 		for i := range 40 {
 			w.expect(w.members[2], fmt.Sprint("GET /kv/lww/k", i, "?r=all"), "", atOnce, 200, "later")
+		}
+	})
+}
+
+// The first attempt has met a dead node, and the client's clock is slow.
+func TestARetryWinsOrSaysThatItIsDegraded(t *testing.T) {
+	inWard(t, 5, func(w ward) {
+		w.must(w.makeBucket("lww", `{"conflict":"lww"}`))
+		defer w.split()()
+		checked := 0
+		for i := range 20 {
+			path := fmt.Sprint("/kv/lww/k", i)
+			w.put(w.members[4], path, "old", http.Header{})
+			if !w.put(w.members[4], path+"?since=0&replace=true", "new", datedKey(-time.Minute)) {
+				checked++
+				w.expect(w.members[4], "GET "+path, "", atOnce, 200, "new")
+			}
+		}
+		if checked < 5 {
+			t.Errorf("only %d keys have a quorum", checked)
+		}
+	})
+}
+
+// Hints say nothing of the values that the primaries hold.
+func TestAWriteThatHasReadOnlyHintsIsDegraded(t *testing.T) {
+	inWard(t, 5, func(w ward) {
+		defer w.split()()
+		m, orphans := w.members[0], 0
+		for i := range 100 {
+			path := fmt.Sprint("/kv/b/k", i)
+			w.put(m, path, "hinted", http.Header{})
+			if status, _, _ := w.sendWith(m, "GET", path+"?pr=1", "", http.Header{}); status != 503 {
+				continue
+			}
+			orphans++
+			for _, h := range []http.Header{{}, {}, datedKey(0)} {
+				if status, answer, _ := w.sendWith(m, "DELETE", path, "", h); status != 204 || answer.Get("Dunlin-Degraded") == "" {
+					t.Errorf("DELETE %s: %d %v", path, status, answer)
+				}
+			}
+			if !w.put(m, path, "new", http.Header{"If-None-Match": {"*"}}) {
+				t.Errorf("%s: the condition passes without a warning", path)
+			}
+		}
+		if orphans == 0 {
+			t.Error("every key has a primary")
 		}
 	})
 }
