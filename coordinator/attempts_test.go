@@ -156,6 +156,7 @@ func TestARetryWithItsClientsContextKeepsItsDot(t *testing.T) {
 		retried := k.request(k.read(a).Context)
 		retried.Write.Retry = true
 		k.send(a, retried)
+		synctest.Wait() // c may still be storing the write
 		c.ahead = time.Minute
 		x := k.request(k.read(a).Context)
 		k.strand(c, x)
