@@ -37,7 +37,7 @@ var regionRules = proofs{
 	}, "internal/proof/sim TestARegionThatIsAwayGetsNoHints"}, {mutant{
 		"region-believes-gossip", "a node believes far rumours about its neighbours",
 		"internal/peer/detector.go", "|| d.near(id))", "|| d.near(id) && !PLANTED)",
-	}, "internal/proof/sim TestLocalRequestsWithANearNodeDown"}, {mutant{
+	}, "internal/peer TestGossipDoesNotDecideAboutANearNode"}, {mutant{
 		"region-lag-of-best", "the lag is that of the far primary that is least behind",
 		"antientropy/lag.go", "peer.IsZero() || at.Before(oldest)", "peer.IsZero() || at.Before(oldest) != PLANTED",
 	}, "internal/proof/sim TestTheLagIsTrue"},
