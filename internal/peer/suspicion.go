@@ -16,7 +16,7 @@ const (
 )
 
 // suspicion holds the peers that do not answer. A peer is suspected if its connection cannot be made, or if it misses two
-// pings. It stays suspected until it answers, and requests do not wait for it meanwhile.
+// pings and answers no other call meanwhile. It stays suspected until it answers, and requests do not wait for it meanwhile.
 type suspicion struct {
 	ping func(ctx context.Context, id ring.NodeID) error // has a time limit of its own
 	run  func(func(ctx context.Context))                 // starts a goroutine that the owner waits for
@@ -24,6 +24,7 @@ type suspicion struct {
 	mu       sync.Mutex
 	suspects map[ring.NodeID]bool
 	watched  map[ring.NodeID]bool
+	heard    map[ring.NodeID]bool      // watched peers that have answered a call since their last ping ended
 	failed   map[ring.NodeID]time.Time // when a peer last gave a reason for suspicion
 	changed  chan struct{}             // closed when a peer becomes suspected
 }
@@ -31,7 +32,7 @@ type suspicion struct {
 func newSuspicion(ping func(context.Context, ring.NodeID) error, run func(func(context.Context))) *suspicion {
 	return &suspicion{
 		ping: ping, run: run, suspects: make(map[ring.NodeID]bool), watched: make(map[ring.NodeID]bool),
-		failed: make(map[ring.NodeID]time.Time), changed: make(chan struct{}),
+		heard: make(map[ring.NodeID]bool), failed: make(map[ring.NodeID]time.Time), changed: make(chan struct{}),
 	}
 }
 
@@ -52,6 +53,18 @@ func (s *suspicion) clear(id ring.NodeID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.suspects, id)
+	if s.watched[id] {
+		s.heard[id] = true
+	}
+}
+
+// takeHeard reports whether a peer has answered a call since takeHeard was last called.
+func (s *suspicion) takeHeard(id ring.NodeID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	heard := s.heard[id]
+	delete(s.heard, id)
+	return heard
 }
 
 // suspect marks a peer that could not be reached, and pings it until it answers.
@@ -117,6 +130,9 @@ func (s *suspicion) watch(ctx context.Context, id ring.NodeID) {
 		if s.ping(ctx, id) == nil {
 			break
 		}
+		if s.takeHeard(id) { // the peer is busy, and the ping waits behind other calls
+			failures, pause = 0, pingPause
+		}
 		if failures == 1 {
 			s.mark(id)
 		} else if failures > 1 {
@@ -132,6 +148,7 @@ func (s *suspicion) watch(ctx context.Context, id ring.NodeID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.watched, id)
+	delete(s.heard, id)
 	if ctx.Err() == nil {
 		delete(s.suspects, id)
 	}
