@@ -9,6 +9,7 @@
 package budget
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -37,7 +38,8 @@ type Budget struct {
 	used      int
 	usedSmall int // the part of used that small claims hold
 	holders   map[*Claim]struct{}
-	queue     []*waiter // by the tickets of their claims
+	queue     []*waiter // by the rounds of their claims, and then by the tickets
+	round     uint64    // the highest round that was granted in its order
 	tickets   uint64
 	overdrawn *Claim      // the claim that may exceed the limit; nil: none
 	sweep     *time.Timer // nil: closeStalled is not due
@@ -77,6 +79,8 @@ func (b *Budget) Stats() Stats {
 type Claim struct {
 	budget *Budget
 	client *Client
+	owner  string
+	round  uint64 // an owner has one new waiter in each round
 	ticket uint64 // drawn when the empty claim asked for bytes
 	n      int
 }
@@ -86,6 +90,12 @@ func (b *Budget) Claim(client *Client) Claim { return Claim{budget: b, client: c
 
 // Budget returns the budget of the claim.
 func (c *Claim) Budget() *Budget { return c.budget }
+
+// SetOwner names the party that the claim is for. Waiting claims of different owners take turns.
+func (c *Claim) SetOwner(owner string) { c.owner = owner }
+
+// Owner returns what SetOwner has set.
+func (c *Claim) Owner() string { return c.owner }
 
 // Bytes returns what the claim holds.
 func (c *Claim) Bytes() int { return c.n }
@@ -147,7 +157,13 @@ func (c *Claim) wait(ctx context.Context, n int, extends bool) error {
 	b, w := c.budget, &waiter{c, n, extends, make(chan struct{})}
 	b.mu.Lock()
 	b.drawTicket(c)
-	at := sort.Search(len(b.queue), func(i int) bool { return b.queue[i].claim.ticket > c.ticket })
+	if c.n == 0 {
+		c.round = b.nextRound(c.owner)
+	}
+	at := sort.Search(len(b.queue), func(i int) bool {
+		other := b.queue[i].claim
+		return cmp.Or(cmp.Compare(other.round, c.round), cmp.Compare(other.ticket, c.ticket)) > 0
+	})
 	b.queue = slices.Insert(b.queue, at, w)
 	if b.grant(); c.n != n {
 		b.waits++
@@ -173,8 +189,18 @@ func (c *Claim) wait(ctx context.Context, n int, extends bool) error {
 func (b *Budget) drawTicket(c *Claim) {
 	if c.n == 0 {
 		b.tickets++
-		c.ticket = b.tickets
+		c.round, c.ticket = b.round, b.tickets
 	}
+}
+
+// nextRound returns the round behind all waiters of an owner.
+func (b *Budget) nextRound(owner string) uint64 {
+	for _, w := range slices.Backward(b.queue) {
+		if w.claim.owner == owner {
+			return max(w.claim.round, b.round) + 1
+		}
+	}
+	return b.round + 1
 }
 
 // fits reports whether c may grow to n bytes outside of the reserve. Half of the budget is room enough for a claim of any size.
@@ -220,6 +246,9 @@ func (b *Budget) grant() {
 		default:
 			first = false
 			return false
+		}
+		if first {
+			b.round = max(b.round, w.claim.round)
 		}
 		b.set(w.claim, w.n)
 		close(w.granted)

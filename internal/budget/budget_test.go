@@ -117,3 +117,29 @@ func TestOnlyTheLongestStallIsClosed(t *testing.T) {
 		}
 	})
 }
+
+func TestOwnersTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(16 * mib)
+		held, granted := holding(b, nil, 14*mib), make(chan *Claim)
+		const arrivals = "aaaaabb"
+		for _, owner := range arrivals {
+			c := holding(b, nil, 0)
+			c.SetOwner(string(owner))
+			go func() {
+				_ = c.Wait(t.Context(), 8*mib)
+				granted <- c
+			}()
+			synctest.Wait()
+		}
+		order := ""
+		for range arrivals {
+			held.Release()
+			held = <-granted
+			order += held.Owner()
+		}
+		if order != "ababaaa" {
+			t.Errorf("granted in the order %s", order)
+		}
+	})
+}
