@@ -49,8 +49,9 @@ func newConnLimit(most int, stall time.Duration) *connLimit {
 // limitedListener is one of the listeners that share a limit.
 type limitedListener struct {
 	net.Listener
-	limit  *connLimit
-	closed chan struct{}
+	limit   *connLimit
+	closed  chan struct{}
+	backlog backlog
 }
 
 func (l *connLimit) listener(inner net.Listener) *limitedListener {
@@ -59,7 +60,7 @@ func (l *connLimit) listener(inner net.Listener) *limitedListener {
 
 // Accept waits for a connection, then for room.
 func (l *limitedListener) Accept() (net.Conn, error) {
-	inner, err := l.Listener.Accept()
+	inner, delay, err := l.acceptWanted()
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +68,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		select {
 		case l.limit.slots <- struct{}{}:
 			l.limit.limitUnread(inner)
-			c := &clientConn{Conn: inner, limit: l.limit}
+			c := &clientConn{Conn: inner, limit: l.limit, delay: delay}
 			l.limit.mu.Lock()
 			defer l.limit.mu.Unlock()
 			l.limit.conns[c] = struct{}{}
@@ -147,6 +148,7 @@ func (l *connLimit) track(c net.Conn, state http.ConnState) {
 type clientConn struct {
 	net.Conn
 	limit *connLimit
+	delay time.Duration // before the first Read; see backlog
 	once  sync.Once
 	idle  atomic.Bool
 	since atomic.Int64 // since limit.began: when idle changed

@@ -27,3 +27,5 @@ func unacked(fd uintptr) bool {
 func limitUnsent(fd uintptr) {
 	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, 32<<10)
 }
+
+func inspectArrival(uintptr) arrival { return arrival{} }

@@ -1,6 +1,10 @@
 package server
 
-import "golang.org/x/sys/unix"
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+)
 
 // inspect returns the state of a socket, or the zero state if the kernel does not report it.
 func inspect(fd uintptr) socketState {
@@ -22,4 +26,16 @@ func unacked(fd uintptr) bool {
 // limitUnsent keeps the kernel from taking megabytes for a client that does not read. It does not limit the bytes that are under way.
 func limitUnsent(fd uintptr) {
 	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, 32<<10)
+}
+
+// inspectArrival describes a connection that the server has not read yet. A client that only closes its sending side does so at once.
+func inspectArrival(fd uintptr) arrival {
+	info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil {
+		return arrival{}
+	}
+	sinceData, sinceEnd := time.Duration(info.Last_data_recv)*time.Millisecond, time.Duration(info.Last_ack_recv)*time.Millisecond
+	closed := info.State == unix.BPF_TCP_CLOSE_WAIT && sinceData-sinceEnd >= staleAfter
+	reset := info.State == unix.BPF_TCP_CLOSE && sinceData >= staleAfter
+	return arrival{waited: sinceData, gaveUp: closed || reset}
 }

@@ -8,3 +8,5 @@ func inspect(uintptr) socketState { return socketState{} }
 func unacked(uintptr) bool { return false }
 
 func limitUnsent(uintptr) {}
+
+func inspectArrival(uintptr) arrival { return arrival{} }
