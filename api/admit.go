@@ -46,14 +46,17 @@ func (a *api) admit(rt *route, w *recorder, r *http.Request) *web.Problem {
 			return p
 		}
 	}
-	return a.do(rt, w, r)
+	if p = a.do(rt, w, r); p != nil && p.Gone && r.ContentLength > maxAhead { // the unread body hid that during the wait
+		a.admission.Left(w.lane, w.queued)
+	}
+	return p
 }
 
 // leave ends a request's turn, unless it has ended already.
 func (a *api) leave(w *recorder) {
 	if w.admitted {
 		w.admitted = false
-		a.admission.Leave()
+		a.admission.Leave(w.lane)
 	}
 }
 
@@ -79,8 +82,13 @@ const maxAhead = 4 << 10
 
 // enter waits until the request is admitted. The caller ends the request's turn by a.leave. The timeout of the request
 // includes the wait. After three quarters of the timeout the request is refused, since too little time would be left for the work.
-func (a *api) enter(w http.ResponseWriter, r *http.Request) (*http.Request, *web.Problem) {
-	if a.admission.TryEnter() {
+func (a *api) enter(w *recorder, r *http.Request) (*http.Request, *web.Problem) {
+	w.lane, r = laneOf(w, r)
+	w.memory.SetOwner(w.lane.Bucket)
+	if isSmall(r) && (a.turns.Sheds(w.lane) || a.admission.Sheds(w.lane)) {
+		return r, a.waitFailure(w.lane.Bucket, writes(r.Method), admission.ErrShed)
+	}
+	if a.admission.TryEnter(w.lane) {
 		return r, nil
 	}
 	start := time.Now()
@@ -93,34 +101,22 @@ func (a *api) enter(w http.ResponseWriter, r *http.Request) (*http.Request, *web
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), a.timeoutOf(r)*3/4-time.Since(start))
 	defer cancel()
-	err := a.admission.Enter(ctx)
-	waited := time.Since(start)
-	switch {
-	case errors.Is(err, admission.ErrFull):
+	err := a.admission.Enter(ctx, w.lane, admission.Client{Closed: r.Context().Done(), Grace: a.opt.GoneGrace})
+	w.queued = time.Since(start)
+	if errors.Is(err, admission.ErrFull) {
 		select {
 		case <-time.After(refusalPause):
 		case <-ctx.Done():
 		case <-r.Context().Done():
 		}
-		return r, a.overloaded("as many requests wait at this node as may")
-	case err != nil:
-		return r, a.overloaded("the request waited for three quarters of its timeout, and this node still works on earlier ones")
-	case r.Context().Err() != nil && waited > a.opt.GoneGrace:
-		a.admission.Leave()
-		if writes(r.Method) {
-			return r, a.abandoned()
-		}
-		return r, a.plainFailure(context.Canceled)
+	}
+	if err != nil {
+		return r, a.waitFailure(w.lane.Bucket, writes(r.Method), err)
 	}
 	if r.ContentLength < 0 || r.ContentLength > maxAhead {
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(a.opt.BodyTimeout)) // not every writer can
 	}
-	return r.WithContext(web.WithWaited(r.Context(), waited)), nil
-}
-
-func (a *api) overloaded(detail string) *web.Problem {
-	a.metrics.refused.Inc()
-	return web.NewProblem(http.StatusServiceUnavailable, "overloaded", detail+"; try again later")
+	return r.WithContext(web.WithWaited(r.Context(), w.queued)), nil
 }
 
 // timeoutOf returns the timeout that a request gives, or the default one. The handler refuses a wrong timeout later.

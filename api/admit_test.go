@@ -59,7 +59,7 @@ func TestAFullQueueRefusesInASecond(t *testing.T) {
 		synctest.Wait()
 		start := time.Now()
 		for _, c := range []struct{ method, path, outcome string }{
-			{"GET", "/kv/b/k", ""}, {"PUT", "/kv/b/k", "none"}, {"POST", "/kv/b", "none"}, {"POST", "/batch", "none"}, {"GET", "/buckets", ""},
+			{"GET", "/kv/b/k", ""}, {"PUT", "/kv/b/k", "none"}, {"POST", "/kv/b", "none"}, {"DELETE", "/kv/b", "none"}, {"GET", "/changes/b", ""},
 		} {
 			body := &unreadBody{}
 			r := httptest.NewRequest(c.method, c.path, body)

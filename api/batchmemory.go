@@ -23,6 +23,7 @@ const (
 type batchMemory struct {
 	api              *api
 	ctx              context.Context
+	bucket           string // that the batch names first
 	under            *pipeline
 	results          *spool
 	upload, download *budget.Client
@@ -32,6 +33,7 @@ type batchMemory struct {
 func (m *batchMemory) claim() *budget.Claim {
 	if m.line == nil {
 		m.line = new(m.api.budget.Claim(m.download))
+		m.line.SetOwner(m.bucket)
 	}
 	return m.line
 }
@@ -100,8 +102,8 @@ func (a *api) reserveMore(r *http.Request, o *operation, n int) *web.Problem {
 	wait := (*budget.Claim).Wait
 	if s := o.step; s != nil {
 		if s.slot { // the client decides how long the earlier lines take
-			a.admission.Leave()
-			defer func() { s.slot = a.admission.TryEnter() }()
+			a.admission.LeaveSpare()
+			defer func() { s.slot = a.admission.TrySpare() }()
 		}
 		s.pipeline.awaitPlace(s, 1)
 		wait = (*budget.Claim).Extend

@@ -78,7 +78,7 @@ func (a *api) changes(w http.ResponseWriter, r *http.Request, q web.Query) *web.
 
 // ownPage makes a page for this follower alone. need is as in fillPage.
 func (a *api) ownPage(w *recorder, r *http.Request, f follower, need int) (page feed.Page, err error) {
-	err = a.fillPage(w, r, need, func(room *kv.Room) (err error) {
+	err = a.fillPage(w, r, bulkWork(f.Bucket, minPageCost), need, func(room *kv.Room) (err error) {
 		ctx, cancel := a.timeouts.Working(w.memory.working(r), f.Timeout)
 		defer cancel()
 		f.Room = room

@@ -63,7 +63,7 @@ func (g *gatherer) add(o *operation) bool {
 		group = &g.gets
 	}
 	if len(*group)%linesPerSlot == 0 {
-		if o.step.slot = g.api.admission.TryEnter(); !o.step.slot {
+		if o.step.slot = g.api.admission.TrySpare(); !o.step.slot {
 			return false
 		}
 	}
@@ -104,8 +104,21 @@ func (g *gatherer) run(lines []*groupLine, do func([]*groupLine)) {
 	case 1:
 		g.alone(lines[0], 0)
 	default:
-		do(lines)
+		g.inTurn(lines, do)
 	}
+}
+
+// inTurn does a group in a turn of its first line's bucket.
+func (g *gatherer) inTurn(lines []*groupLine, do func([]*groupLine)) {
+	a, work := g.api, bulkWork(lines[0].bucket, 1+len(lines)/linesPerSlot)
+	if err := a.awaitTurn(g.r.Context(), work, maxBulkWait); err != nil {
+		for _, l := range lines {
+			g.finish(l, failed(a.waitFailure(work.Bucket, l.op != "get", err)))
+		}
+		return
+	}
+	defer a.turns.End(work)
+	do(lines)
 }
 
 // finish gives a line the result that its group has found.
@@ -131,10 +144,10 @@ func (g *gatherer) alone(l *groupLine, spent time.Duration) {
 // meanwhile. If no slot is free afterwards, the line goes on without one, like most lines of its group.
 func (g *gatherer) awaitFront(l *groupLine) {
 	if l.step.slot {
-		g.api.admission.Leave()
+		g.api.admission.LeaveSpare()
 	}
 	g.under.awaitFront(l.step)
-	l.step.slot = l.step.slot && g.api.admission.TryEnter()
+	l.step.slot = l.step.slot && g.api.admission.TrySpare()
 }
 
 func (g *gatherer) readGroup(lines []*groupLine) {

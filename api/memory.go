@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// maxMemoryWait is how long a request that gives no timeout waits for memory.
-	maxMemoryWait = time.Minute
+	// maxBulkWait is how long a request that gives no timeout waits for memory, or for the turn of bulk work.
+	maxBulkWait = time.Minute
 	// tracedCopies is how many times its values a traced answer may take, because it is rendered in memory.
 	tracedCopies = 24
 )
@@ -23,7 +23,7 @@ const (
 type holding struct {
 	budget.Claim
 	traced bool          // the answer is rendered in memory
-	waited time.Duration // for memory, if the request gives a timeout
+	waited time.Duration // for memory and turns, as far as the timeout includes that
 }
 
 // tiny reports whether the request can hold n bytes without the budget. Most requests can, and so they share no lock.
@@ -67,25 +67,26 @@ func (a *api) reserveBy(wait waitFunc, w *recorder, r *http.Request, n int) *web
 	if w.memory.tiny(n) || w.memory.Try(n) {
 		return nil
 	}
-	limit := maxMemoryWait
+	limit := maxBulkWait
 	if w.admitted && r.URL.Query().Has("timeout") {
 		limit = a.timeoutOf(r) * 3 / 4
 		defer func(began time.Time) { w.memory.waited += time.Since(began) }(time.Now())
 	}
 	ctx, cancel := a.timeouts.Working(w.memory.working(r), limit)
 	defer cancel()
+	defer func(began time.Time) { w.queued += time.Since(began) }(time.Now())
 	yields := w.admitted && a.budget.Stats().Waiting < admission.MaxWaiting // beyond that, the slots bound the waiters
 	if yields {
 		a.leave(w)
 	}
 	err := wait(&w.memory.Claim, ctx, n)
 	if err == nil && yields {
-		err = a.admission.Enter(ctx)
+		err = a.admission.Enter(ctx, w.lane, admission.Client{})
 		w.admitted = err == nil
 	}
 	switch {
 	case err != nil:
-		return a.memoryFailure(err)
+		return a.memoryFailure(w.lane.Bucket, err)
 	case !w.sender.anonymous: // the token may have been revoked meanwhile
 		return a.permit(w.route, w, r)
 	}
@@ -97,19 +98,19 @@ func (a *api) reserveAside(ctx context.Context, wait waitFunc, claim *budget.Cla
 	if claim.Try(n) {
 		return nil
 	}
-	ctx, cancel := a.timeouts.Working(ctx, maxMemoryWait)
+	ctx, cancel := a.timeouts.Working(ctx, maxBulkWait)
 	defer cancel()
 	if err := wait(claim, ctx, n); err != nil {
-		return a.memoryFailure(err)
+		return a.memoryFailure(claim.Owner(), err)
 	}
 	return nil
 }
 
-func (a *api) memoryFailure(err error) *web.Problem {
+func (a *api) memoryFailure(bucket string, err error) *web.Problem {
 	if errors.Is(err, context.Canceled) {
 		return a.plainFailure(err)
 	}
-	return a.overloaded("the request waited for memory, and other requests still hold it")
+	return a.overloaded(bucket, "the request waited for memory, and other requests still hold it")
 }
 
 // readReserved is read within the budget. If the values exceed the estimate and memory is short, it drops them, waits, and reads again.
@@ -118,7 +119,11 @@ func (a *api) readReserved(w *recorder, r *http.Request, t target, c reading) (s
 		if p := a.reserve(w, r, need); p != nil {
 			return shown{}, p
 		}
-		s, p := a.read(w.memory.working(r), t, c)
+		var s shown
+		p := a.inTurn(w, r, a.workOn(t.Target, c.R, need), func() (p *web.Problem) {
+			s, p = a.read(w.memory.working(r), t, c)
+			return p
+		})
 		if need = w.memory.answerCost(s.Bytes); w.memory.tiny(need) || w.memory.Try(need) {
 			return s, p
 		}
@@ -137,7 +142,11 @@ func (a *api) writeReserved(w *recorder, r *http.Request, wr write) (shown, *web
 	if p := a.reserveBy(wait, w, r, need); p != nil {
 		return shown{}, p.NothingStored()
 	}
-	s, p := a.write(w.memory.working(r), wr)
+	var s shown
+	p := a.inTurn(w, r, a.workOn(wr.Target, wr.W, need), func() (p *web.Problem) {
+		s, p = a.write(w.memory.working(r), wr)
+		return p
+	})
 	if held := w.memory.answerCost(s.Bytes); !w.memory.tiny(held) {
 		w.memory.Set(held) // a write cannot be done again
 	}
@@ -146,13 +155,16 @@ func (a *api) writeReserved(w *recorder, r *http.Request, wr write) (shown, *web
 
 // fillPage calls fill until memory has sufficed for the beginning of a page. need is the memory for the first call. The request then
 // holds the memory of the page. An error is a *refusedError, or that of fill.
-func (a *api) fillPage(w *recorder, r *http.Request, need int, fill func(*kv.Room) error) error {
+func (a *api) fillPage(w *recorder, r *http.Request, work admission.Work, need int, fill func(*kv.Room) error) error {
 	for {
 		if p := a.reserve(w, r, max(need, kv.PageCost)); p != nil {
 			return &refusedError{p}
 		}
 		room := a.deps.KV.NewRoom(&w.memory.Claim)
-		err := fill(room)
+		var err error
+		if p := a.inTurn(w, r, work, func() *web.Problem { err = fill(room); return nil }); p != nil {
+			return &refusedError{p}
+		}
 		short, ok := errors.AsType[*kv.ShortError](err)
 		if !ok {
 			room.Trim()

@@ -28,7 +28,7 @@ type metrics struct {
 }
 
 // newMetrics declares all metrics of this package.
-func newMetrics(reg *prometheus.Registry, q *admission.Queue, b *budget.Budget) (*metrics, error) {
+func newMetrics(reg *prometheus.Registry, q *admission.Slots, turns *admission.Turns, b *budget.Budget) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "dunlin_http_requests_total", Help: "Requests answered, by route, method and status (499: client gone).",
@@ -61,10 +61,10 @@ func newMetrics(reg *prometheus.Registry, q *admission.Queue, b *budget.Budget) 
 	}, func() float64 { return float64(q.Working()) })
 	waiting := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "dunlin_http_waiting", Help: "Requests that wait for their turn.",
-	}, func() float64 { return float64(q.Waiting()) })
+	}, func() float64 { return float64(q.Waiting() + turns.Waiting()) })
 	limit := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "dunlin_http_in_flight_limit", Help: "How many requests are worked on at once: --max-in-flight.",
-	}, func() float64 { return float64(q.Slots()) })
+	}, func() float64 { return float64(q.Limit()) })
 	all := []prometheus.Collector{m.requests, m.seconds, m.refused, m.abandoned, m.anonymous, m.siblings, m.batch, inFlight, waiting, limit}
 	for _, c := range append(all, memoryMetrics(b)...) {
 		if err := reg.Register(c); err != nil {

@@ -18,19 +18,22 @@ func (a *api) operate(r *http.Request, o *operation, q web.Query) (res resultJSO
 	}()
 	if o.claim == nil {
 		o.claim = new(a.budget.Claim(nil))
+		o.claim.SetOwner(o.bucket)
 		defer o.claim.Release()
 	}
 	if o.op == "get" {
 		return resultOfGet(a.readOperation(r, o, q))
 	}
 	wr, p := a.checkWrite(r, o, q)
-	if p == nil {
-		p = a.reserveMore(r, o, a.deps.KV.WriteCost(&wr.Write, len(wr.Value)))
-	}
 	if p != nil {
 		return refused(p)
 	}
-	return wr.result(a.write(r.Context(), wr))
+	need := a.deps.KV.WriteCost(&wr.Write, len(wr.Value))
+	if p := a.reserveMore(r, o, need); p != nil {
+		return refused(p)
+	}
+	write := func() (shown, *web.Problem) { return a.write(r.Context(), wr) }
+	return wr.result(a.operateInTurn(r, o, a.workOn(wr.Target, wr.W, need), write))
 }
 
 // readOperation does a get. Like readReserved, it reads again if it has to wait for the memory of the values.
@@ -43,7 +46,7 @@ func (a *api) readOperation(r *http.Request, o *operation, q web.Query) (shown, 
 		if p := a.reserveMore(r, o, need); p != nil {
 			return shown{}, p
 		}
-		s, p := a.read(r.Context(), t, c)
+		s, p := a.operateInTurn(r, o, a.workOn(t.Target, c.R, need), func() (shown, *web.Problem) { return a.read(r.Context(), t, c) })
 		if need = s.Bytes; o.tryReserve(need) {
 			return s, p
 		}

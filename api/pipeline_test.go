@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // Many small writes of a batch are under way at once, so that they share frames and commits. Operations that may hold much memory are few.
@@ -34,7 +35,7 @@ func TestBatchConcurrency(t *testing.T) {
 				}
 				rec := httptest.NewRecorder()
 				go w.handler.ServeHTTP(rec, httptest.NewRequest("POST", "/batch"+c.query, strings.NewReader(body.String())))
-				synctest.Wait()
+				time.Sleep(100 * time.Millisecond) // an idle node widens its turns
 				if n := int(entered.Load()); n != c.want {
 					t.Errorf("%d operations at once, want %d", n, c.want)
 				}

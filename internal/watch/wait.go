@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/admission"
 )
 
 // ErrFull refuses a request because Deps.MaxWaiters others wait.
@@ -81,7 +83,7 @@ func (s *Service) join(req Request) (*group, error) {
 	if s.life.Err() != nil {
 		return nil, nil
 	}
-	if s.waiters >= s.deps.MaxWaiters {
+	if !admission.Fits(s.byBucket[req.Key.Bucket], s.waiters, s.deps.MaxWaiters) {
 		s.refused.Inc()
 		return nil, ErrFull
 	}
@@ -97,6 +99,7 @@ func (s *Service) join(req Request) (*group, error) {
 		s.running.Go(func() { s.follow(ctx, g) })
 	}
 	s.waiters++
+	s.byBucket[req.Key.Bucket]++
 	g.size++
 	return g, nil
 }
@@ -106,6 +109,9 @@ func (s *Service) leave(g *group) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.waiters--
+	if s.byBucket[g.req.Key.Bucket]--; s.byBucket[g.req.Key.Bucket] == 0 {
+		delete(s.byBucket, g.req.Key.Bucket)
+	}
 	if g.size--; g.size > 0 {
 		return
 	}

@@ -54,7 +54,7 @@ type Deps struct {
 	Epochs func() *ring.Epochs
 	// Alive reports whether another node is worth a message.
 	Alive func(ring.NodeID) bool
-	// MaxWaiters is how many requests may wait at once.
+	// MaxWaiters is how many requests may wait at once, apart from a reserve for buckets that have few waiters.
 	MaxWaiters int
 	Registry   prometheus.Registerer
 	// Now is the clock by which values expire; nil is time.Now.
@@ -71,9 +71,10 @@ type Service struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
-	mu      sync.Mutex
-	groups  map[Key]map[any]*group // by Request.Variant
-	waiters int
+	mu       sync.Mutex
+	groups   map[Key]map[any]*group // by Request.Variant
+	waiters  int
+	byBucket map[string]int // the waiters
 
 	reads, wakes, refused prometheus.Counter
 }
@@ -87,7 +88,7 @@ func New(d Deps) (*Service, error) {
 		return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 	}
 	s := &Service{
-		deps: d, turns: make(chan struct{}, maxReads), groups: make(map[Key]map[any]*group),
+		deps: d, turns: make(chan struct{}, maxReads), groups: make(map[Key]map[any]*group), byBucket: make(map[string]int),
 		reads:   counter("dunlin_watch_reads_total", "Reads made for requests that wait for a change."),
 		wakes:   counter("dunlin_watch_wakes_total", "Changes of a key that this node reported to a node that watched it."),
 		refused: counter("dunlin_watch_refused_total", "Requests refused because too many waited for a change."),

@@ -199,6 +199,11 @@ func TestWaitersShareReadsAndAreBounded(t *testing.T) {
 		if _, err := w.asked.Wait(t.Context(), w.request(0)); !errors.Is(err, ErrFull) {
 			t.Errorf("one waiter too many: %v", err)
 		}
+		neighbour := w.request(-1)
+		neighbour.Key.Bucket, neighbour.Read = "other", func(context.Context) State { return version{} }
+		if _, err := w.asked.Wait(t.Context(), neighbour); err != nil {
+			t.Errorf("a waiter of another bucket: %v", err)
+		}
 		before := w.reads.Load()
 		w.current.Add(1)
 		w.primaries[0].Changed(key)

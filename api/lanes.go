@@ -1,0 +1,50 @@
+package api
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"regexp"
+
+	"github.com/dunlindb/dunlin/api/web"
+	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/admission"
+)
+
+// laneOf returns the lane in which a request waits for its slot. Requests that are not about a bucket's keys share one lane. The caller
+// goes on with the returned request.
+func laneOf(w *recorder, r *http.Request) (admission.Lane, *http.Request) {
+	switch path := w.route.path; {
+	case path == "/batch":
+		return batchLane(w, r)
+	case isForKeys(path) || w.route.streams:
+		if bucket, p := web.BucketOf(r); p == nil {
+			return admission.Lane{Bucket: bucket}, r
+		}
+	}
+	return admission.Lane{}, r
+}
+
+// isSmall reports whether a request is about one key, and brings no large body.
+func isSmall(r *http.Request) bool {
+	return r.PathValue("key") != "" && 0 <= r.ContentLength && r.ContentLength <= maxAhead
+}
+
+var bucketMember = regexp.MustCompile(`"bucket"\s*:\s*"([\w.-]{1,128})"`)
+
+// batchLane looks for a bucket in the first bytes of a batch. A client that streams its lines, or waits for 100 Continue, may expect an
+// error before it sends anything, so its body stays unread.
+func batchLane(w *recorder, r *http.Request) (admission.Lane, *http.Request) {
+	lane := admission.Lane{Bulk: true}
+	if r.ContentLength <= 0 || r.Header.Get("Expect") != "" {
+		return lane, r
+	}
+	head := make([]byte, min(r.ContentLength, maxAhead))
+	n, _ := r.Body.Read(head) // the batch meets the error again
+	if m := bucketMember.FindSubmatch(head[:n]); m != nil && w.sender.must(access.Read, string(m[1])) == nil {
+		lane.Bucket = string(m[1])
+	}
+	whole := *r // net/http must keep its own Body
+	whole.Body = io.NopCloser(io.MultiReader(bytes.NewReader(head[:n]), r.Body))
+	return lane, &whole
+}

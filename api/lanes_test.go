@@ -1,0 +1,82 @@
+package api
+
+import (
+	"context"
+	"io"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestStalledUploadsLeaveSlotsToOtherBuckets(t *testing.T) {
+	for _, c := range []struct{ method, path, begin string }{
+		{"PUT", "/kv/hog/k", "v"}, {"POST", "/batch", `{"op":"put", "bucket": "hog","key":`},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, Options{MaxInFlight: 16})
+			stalled, sender := io.Pipe()
+			defer sender.Close()
+			for range 40 {
+				r := httptest.NewRequest(c.method, c.path, io.MultiReader(strings.NewReader(c.begin), stalled))
+				r.ContentLength = 2 * maxAhead
+				go w.handler.ServeHTTP(httptest.NewRecorder(), r)
+			}
+			synctest.Wait()
+			began := time.Now()
+			w.put("/kv/quiet/k", "v")
+			w.want(200, "GET", "/buckets", "")
+			res := w.want(200, "POST", "/batch", `{"op":"get","bucket":"quiet","key":"k"}`).Body.String()
+			if took := time.Since(began); w.flight() != 16 || took > groupLinger || !strings.Contains(res, `"status":200`) {
+				t.Errorf("%s: %d slots are held, and the neighbour took %s: %s", c.path, w.flight(), took, res)
+			}
+		})
+	}
+}
+
+func TestAFloodIsRefusedWithItsBucket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, Options{MaxInFlight: 4}) // 100 requests a second
+		w.kv.block = func(context.Context) { time.Sleep(40 * time.Millisecond) }
+		var clients sync.WaitGroup
+		var done, refused atomic.Int64
+		for range 2000 {
+			clients.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				res := httptest.NewRecorder()
+				w.handler.ServeHTTP(res, httptest.NewRequestWithContext(ctx, "POST", "/kv/hog", strings.NewReader("v")))
+				switch text := res.Body.String(); {
+				case ctx.Err() != nil:
+				case res.Code == 201:
+					done.Add(1)
+				case strings.Contains(text, ":overloaded") && strings.Contains(text, "bucket hog") && strings.Contains(text, `"outcome":"none"`):
+					refused.Add(1)
+				default:
+					t.Errorf("%d %s", res.Code, text)
+				}
+			})
+			time.Sleep(5 * time.Millisecond)
+		}
+		if clients.Wait(); done.Load() < 900 || refused.Load() < 600 {
+			t.Errorf("in 10 s, %d requests were done in time, and %d refused", done.Load(), refused.Load())
+		}
+	})
+}
+
+func TestOneWarningForEachOverload(t *testing.T) {
+	var o overloads
+	began := time.Now()
+	for _, c := range []struct {
+		second time.Duration
+		bucket string
+		want   bool
+	}{{0, "a", true}, {50, "a", false}, {50, "b", true}, {100, "a", false}, {161, "a", true}} {
+		if got := o.begins(c.bucket, began.Add(c.second*time.Second)); got != c.want {
+			t.Errorf("%+v: %t", c, got)
+		}
+	}
+}

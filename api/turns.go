@@ -1,0 +1,90 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/dunlindb/dunlin/api/web"
+	"github.com/dunlindb/dunlin/internal/admission"
+	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/quorum"
+)
+
+// Costs are in units of a small read or write.
+const (
+	memoryPerCost = 64 << 10
+	keysPerCost   = 32 // of a page's limit
+	minPageCost   = 4
+	maxPageCost   = 32
+)
+
+// workOn describes a read or write of one key that needs so many bytes of memory.
+func (a *api) workOn(t kv.Target, level quorum.Resolved, memory int) admission.Work {
+	w := admission.Work{Lane: admission.Lane{Bucket: t.Bucket, Bulk: memory >= memoryPerCost}, Cost: 1 + memory/memoryPerCost}
+	if e := a.epochs(); e.Regional() {
+		n := quorum.ReplicasOf(e, t.Bucket, a.deps.Self)
+		w.Far = t.Strong || level.Count > n.Resolve(quorum.Local).Count || n.Near == n.N
+	}
+	return w
+}
+
+func bulkWork(bucket string, cost int) admission.Work {
+	return admission.Work{Lane: admission.Lane{Bucket: bucket, Bulk: true}, Cost: cost}
+}
+
+func listingWork(l kv.Listing) admission.Work {
+	return bulkWork(l.Bucket, min(minPageCost+l.Limit/keysPerCost, maxPageCost))
+}
+
+// inTurn calls do when the work of a single request has its turn. Bulk work without a timeout waits as it does for memory. Any other
+// wait is part of the timeout.
+func (a *api) inTurn(w *recorder, r *http.Request, work admission.Work, do func() *web.Problem) *web.Problem {
+	if a.turns.TryBegin(work) {
+		defer a.turns.End(work)
+		return do()
+	}
+	limit, counts := maxBulkWait, w.admitted && (!work.Bulk || r.URL.Query().Has("timeout"))
+	if counts {
+		before, _ := web.Waited(w.memory.working(r))
+		limit = a.timeoutOf(r)*9/10 - before
+	}
+	began := time.Now()
+	err := a.awaitTurn(r.Context(), work, limit)
+	waited := time.Since(began)
+	if w.queued += waited; counts {
+		w.memory.waited += waited
+	}
+	if err != nil {
+		return a.waitFailure(work.Bucket, writes(r.Method), err)
+	}
+	defer a.turns.End(work)
+	if !w.sender.anonymous { // the token may have been revoked meanwhile
+		if p := a.permit(w.route, w, r); p != nil {
+			return p
+		}
+	}
+	return do()
+}
+
+// operateInTurn is inTurn for one operation of a batch or a drop. The operation has its whole timeout after the wait.
+func (a *api) operateInTurn(r *http.Request, o *operation, work admission.Work, do func() (shown, *web.Problem)) (shown, *web.Problem) {
+	if work.Bulk = true; a.turns.TryBegin(work) {
+		defer a.turns.End(work)
+		return do()
+	}
+	if err := a.awaitTurn(r.Context(), work, maxBulkWait); err != nil {
+		return shown{}, a.waitFailure(work.Bucket, o.op != "get", err)
+	}
+	defer a.turns.End(work)
+	if p := a.judge(r, o.needs(), o.bucket); p != nil { // the token may have been revoked meanwhile
+		return shown{}, p.NothingStored()
+	}
+	return do()
+}
+
+func (a *api) awaitTurn(client context.Context, work admission.Work, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	return a.turns.Begin(ctx, work, admission.Client{Closed: client.Done(), Grace: a.opt.GoneGrace})
+}
