@@ -8,4 +8,6 @@
 // one that reports, and Run waits for all of them. Where an open loop has
 // hundreds of connections to Dunlin, one goroutine for each processor serves
 // them all (Linux).
+//
+// An Offer is an open loop whose clients have a deadline, and open as many connections as they need.
 package loadgen
