@@ -3,9 +3,11 @@ package storage
 import (
 	"context"
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
+	"unique"
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
@@ -24,14 +26,24 @@ func awaitContents(tb testing.TB, s *Store) (c Contents) {
 func checkContents(tb testing.TB, s *Store, txn index.Txn) {
 	tb.Helper()
 	var want Contents
+	wantShares := map[int]shares{}
 	err := txn.Each([]byte{spaceObject}, func(key, value []byte) error {
 		if h, _, err := record.Decode(key, value); err == nil && s.forest.tree(s.groups().partition(key)) != nil {
 			want = want.add(contentsOf(key, h))
+			p, is := s.groups().partition(key), headerTally(key, h)
+			of := wantShares[p]
+			of.add(unique.Make(string(bucketOf(key))), is.share())
+			wantShares[p] = of
 		}
 		return nil
 	})
 	if got := awaitContents(tb, s); err != nil || got != want {
 		tb.Errorf("contents %+v, want %+v (%v)", got, want, err)
+	}
+	for p := 0; s.forest.tree(p) != nil; p++ {
+		if got := s.forest.tree(p).moment().shares; !maps.Equal(got, wantShares[p]) {
+			tb.Errorf("partition %d has the shares %v, want %v", p, got, wantShares[p])
+		}
 	}
 }
 
