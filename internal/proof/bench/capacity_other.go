@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-var errNotLinux = errors.New("--capacity needs Linux")
+var errNotLinux = errors.New("--capacity and --overload need Linux")
 
 func cpuOfProcess(int) (time.Duration, error) { return 0, errNotLinux }
 func readFromDisk(int) (int64, error)         { return 0, errNotLinux }

@@ -39,9 +39,7 @@ func (n *soleNode) limit(ctx context.Context, keys int) (_ *limited, err error) 
 		if err != nil {
 			return nil, err
 		}
-		inside := exec.Command("/bin/sh", append([]string{"-c", `echo $$ >"$0" && exec "$@"`, group.procs()}, cmd.Args...)...)
-		inside.Env = cmd.Env
-		return inside, nil
+		return inGroup(group.procs(), cmd), nil
 	}
 	if err := errors.Join(n.cluster.kill(0), evict(nodeDir(n.dir, 0))); err != nil { // a cached page counts for the group that read it
 		return nil, err

@@ -348,7 +348,7 @@ func (s *settings) growthFlags(f *flag.FlagSet) {
 		}
 		return nil
 	})
-	f.StringVar(&s.plot, "plot", "", "write the curves of --growth, --capacity or --soak to this PNG")
+	f.StringVar(&s.plot, "plot", "", "write the curves of --growth, --capacity, --soak or --overload to this PNG")
 }
 
 // grows tells whether a series is asked for.

@@ -135,7 +135,7 @@ func heading(title string, curves []chart.ContinuousSeries) chart.Renderable {
 			r.LineTo(x+20, 16)
 			r.Stroke()
 			chart.Draw.Text(r, s.Name, x+26, 20, text)
-			x += 80
+			x += max(80, 36+chart.Draw.MeasureText(r, s.Name, text).Width())
 		}
 	}
 }

@@ -47,10 +47,9 @@ type settings struct {
 	out         string
 	write       string
 	from        string
-	Flood       time.Duration `json:"flood_ns,omitempty"`
 	asked       string        // section of the mode; "": of none
 	series      []string      // of growth; empty: all
-	plot        string        // of growth, capacity and soak
+	plot        string        // of growth, capacity, soak and overload
 	steps       []int         // of capacity
 	Memory      uint          `json:"memory_mib,omitempty"` // of capacity
 	pgo         string        // of profile
@@ -59,6 +58,8 @@ type settings struct {
 	Cut         time.Duration `json:"cut_ns,omitempty"`      // of regions
 	Duration    time.Duration `json:"duration_ns,omitempty"` // of soak
 	Cache       string        `json:"cache,omitempty"`       // of soak
+	Share       int           `json:"share,omitempty"`       // of overload
+	Multiples   []float64     `json:"multiples,omitempty"`   // of overload
 }
 
 // inRounds says how many rounds there are.
@@ -70,13 +71,6 @@ func (s settings) inRounds() string {
 }
 
 func main() {
-	if urls := os.Getenv(observerURLs); urls != "" {
-		if err := observe(strings.Fields(urls), os.Stdin, os.Stdout); err != nil {
-			fmt.Fprintln(os.Stderr, "bench: observer: "+err.Error())
-			os.Exit(1)
-		}
-		return
-	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, os.Args[1:], os.Stdout, os.Stderr); err != nil {
@@ -104,11 +98,11 @@ func parse(args []string, w io.Writer) (settings, error) {
 	f.StringVar(&s.data, "data", "", "directory for the servers' data; default: a temporary one, removed in the end")
 	f.StringVar(&s.out, "out", "", "write all measurements to this file as JSON")
 	f.StringVar(&s.write, "write", "", "put the tables between the marks of this Markdown file")
-	f.StringVar(&s.from, "from", "", "measure nothing, take the measurements of this file (--out), of servers, --growth, --capacity or --soak")
+	f.StringVar(&s.from, "from", "", "measure nothing, take the measurements of this file (--out), of servers or of a mode with a --plot")
 	f.StringVar(&s.pgo, "pgo", "", "write the samples of --profile to this file, for the compiler")
 	s.growthFlags(f)
 	s.capacityFlags(f)
-	f.DurationVar(&s.Flood, "flood", time.Minute, "how long --overload asks for too much")
+	s.overloadFlags(f)
 	f.Int64Var(&s.Overwrites, "overwrites", 1_000_000, "how many, for --worn")
 	f.DurationVar(&s.Cut, "cut", time.Minute, "how long --regions cuts a region off")
 	f.DurationVar(&s.Duration, "duration", 80*time.Minute, "how long --soak runs")
@@ -138,6 +132,7 @@ func parse(args []string, w io.Writer) (settings, error) {
 	}
 	usualKeys := map[string]int{
 		"growth": growthKeys, "regions": missedWrites, "members": membersKeys, "ranges": rangeKeys, "filling": fillingKeys, "soak": soakKeys,
+		"overload": overloadKeys,
 	}
 	if keys := usualKeys[s.asked]; keys > 0 && !given(f, "keys") {
 		s.Keys = keys
@@ -154,7 +149,7 @@ func parse(args []string, w io.Writer) (settings, error) {
 	if s.asked == "soak" {
 		s.soakDefaults(f)
 	}
-	plots := s.asked == "growth" || s.asked == "capacity" || s.asked == "soak"
+	plots := s.asked == "growth" || s.asked == "capacity" || s.asked == "soak" || s.asked == "overload"
 	switch {
 	case f.NArg() > 0:
 		return s, fmt.Errorf("unexpected argument %q", f.Arg(0))
@@ -166,10 +161,8 @@ func parse(args []string, w io.Writer) (settings, error) {
 		return s, fmt.Errorf("--duration: %v is less than a second", s.Duration)
 	case s.Rounds < 1:
 		return s, fmt.Errorf("--rounds: %d is less than 1", s.Rounds)
-	case several || s.asked != "" && (s.Rate <= 0 || s.only != "" || s.from != "" && !plots):
-		return s, errors.New("--healing, --rolling, --filling, --join, --profile, --growth, --frozen, --overload, --worn, --staleness, --counters, --feed, --strong, --batches, --ranges, --regions, --members, --capacity, --soak: need a --rate, and are not for each other, --servers or (but --growth, --capacity and --soak) --from")
-	case s.Flood < time.Second:
-		return s, fmt.Errorf("--flood: %v is less than a second", s.Flood)
+	case several || s.asked != "" && (s.Rate <= 0 || s.only != "" && s.asked != "overload" || s.from != "" && !plots):
+		return s, errors.New("--healing, --rolling, --filling, --join, --profile, --growth, --frozen, --overload, --worn, --staleness, --counters, --feed, --strong, --batches, --ranges, --regions, --members, --capacity, --soak: need a --rate, and are not for each other, (but --overload) --servers or (but --growth, --capacity, --soak and --overload) --from")
 	case s.Window < time.Second:
 		return s, fmt.Errorf("--window: %v is less than a second", s.Window)
 	case s.Overwrites < 1:
@@ -177,7 +170,10 @@ func parse(args []string, w io.Writer) (settings, error) {
 	case s.pgo != "" && s.asked != "profile":
 		return s, errors.New("--pgo: is for --profile")
 	case s.plot != "" && !plots:
-		return s, errors.New("--plot: is for --growth, --capacity and --soak")
+		return s, errors.New("--plot: is for --growth, --capacity, --soak and --overload")
+	case s.asked == "overload":
+		err := s.completeOverload(f)
+		return s, err
 	}
 	return s, nil
 }
@@ -252,7 +248,7 @@ var modes = []mode{
 	{"capacity", "what one node of Dunlin costs as its keys grow; needs Linux", capacityOf},
 	{"soak", "disk and memory of a session store over time, by default at 150 writes a second", soakOf},
 	{"frozen", "what clients of two nodes of Dunlin feel while the third stands still", alone(measureFrozen)},
-	{"overload", "what happens when clients want twice what Dunlin can do", alone(measureOverload)},
+	{"overload", "answers within a deadline at multiples of the peak, and a quiet neighbour, beside etcd; needs Linux", overloadOf},
 	{"worn", "what clients of Dunlin feel after many overwrites and a restart", alone(measureWorn)},
 	{"staleness", "how often reads of Dunlin miss a write, beside what the cluster predicts", alone(measureStaleness)},
 	{"batches", "what a record costs in a batch of Dunlin, beside a transaction of etcd", measureBatches},

@@ -2,256 +2,261 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"net/http"
+	"io"
+	"os"
+	"runtime/debug"
 	"slices"
-	"strings"
+	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/proof/loadgen"
 )
 
-// workloads is over how many connections too much is asked for: more than all nodes work on at once, and as many as can be.
-var workloads = []int{1024, loadgen.MaxConnections}
-
 const (
-	calmTime     = 7 * time.Second // probed after the load
-	recoveryTime = 2 * time.Second // after which probes are compared with those before
-	promptly     = 50 * time.Millisecond
+	clientDeadline = time.Second
+	quietBucket    = "quiet"
+	quietRate      = 30 // requests a second
+	quietKeys      = 100
+	drainStep      = 200 * time.Millisecond
+	drainTime      = 3 * time.Second
 )
 
-// overloads is what happens when clients want twice what there is.
+// overloads is what servers do when clients want more than their peak.
 type overloads struct {
-	Settings settings   `json:"settings"`
-	Machine  machine    `json:"machine"`
-	Version  string     `json:"version"`
-	Split    bool       `json:"split"` // the servers have half of the processors, the client the other
-	Floods   []overload `json:"floods"`
+	Settings settings `json:"settings"`
+	Machine  machine  `json:"machine"`
+	Versions []string `json:"versions"`
+	Ramps    []ramp   `json:"ramps"`
 }
 
-// overload is one workload in one round.
-type overload struct {
-	Connections int             `json:"connections"`
-	Peak        float64         `json:"peak_ops_per_s"` // of a closed loop
-	PeakLat     loadgen.Latency `json:"peak_latency"`
-	Rate        float64         `json:"asked_ops_per_s"`
-	Goodput     float64         `json:"good_ops_per_s"`
-	Good        loadgen.Latency `json:"good_latency"`
-	Refused     loadgen.Latency `json:"refused_latency"` // of writes and reads, whichever is worse
-	Answers     answers         `json:"answers"`
-	Unsent      int64           `json:"unsent"`
-	RSS         [2]float64      `json:"peak_rss_bytes"` // of all nodes, before and after
-	Probes      probed          `json:"probes"`
-	Machine     loadgen.Machine `json:"machine"`
-	Failures    map[string]string
+// ramp is one server in one round.
+type ramp struct {
+	Peak   measurement `json:"peak"`
+	Floods []flood     `json:"floods"` // one for each of the multiples
 }
 
-// answers counts by status.
-type answers map[string]int64
-
-// probed is what single requests met, sent now and then over connections of their own.
-type probed struct {
-	Before      float64 `json:"before_p99_us"`
-	Refused     int     `json:"refused"`
-	RefusedP99  float64 `json:"refused_p99_us"`
-	RefusedMax  float64 `json:"refused_max_us"`
-	MovingP99   float64 `json:"refused_moving_p99_us"` // of those that no standstill of the machine held up
-	Still       float64 `json:"still"`                 // share of the load's time in which the machine stood still
-	StillMost   float64 `json:"still_max_us"`          // at once
-	Late        int     `json:"refused_late"`          // after more than promptly
-	NoWait      int     `json:"no_retry_after"`        // 503 without Retry-After
-	LastRefusal float64 `json:"last_refusal_s"`        // after the load has stopped; 0: none
-	After       float64 `json:"after_p99_us"`          // from recoveryTime on
-	OtherFailed int     `json:"failed_otherwise"`
+// flood is one multiple of the peak.
+type flood struct {
+	Load      loadgen.Outcome `json:"load"`
+	Neighbour loadgen.Outcome `json:"neighbour"`
 }
 
-func measureOverload(ctx context.Context, w *testCluster) (_ results, err error) {
-	out := &overloads{Settings: w.settings, Machine: thisMachine(), Version: w.server.version}
-	if out.Split, err = apart(func() error { return w.launch(ctx) }); err != nil {
+func overloadOf(ctx context.Context, s settings, progress io.Writer) (_ results, err error) {
+	var o *overloads
+	if s.from == "" {
+		o, err = measureOverload(ctx, s, progress)
+	} else {
+		o, err = read[overloads](s.from)
+	}
+	if err != nil {
 		return nil, err
 	}
-	if err := w.fill(ctx); err != nil {
+	if len(o.Ramps) == 0 || slices.ContainsFunc(o.Ramps, func(r ramp) bool { return len(r.Floods) != len(o.Settings.Multiples) }) {
+		return nil, fmt.Errorf("--from: %s has no whole run of --overload", s.from)
+	}
+	if err := savePlot(s.plot, o.plot); err != nil { // that must not cost the table of a long run
+		fmt.Fprintln(progress, "bench:", err)
+	} else {
+		o.Settings.plot = s.plot
+	}
+	return o, nil
+}
+
+func measureOverload(ctx context.Context, s settings, progress io.Writer) (_ *overloads, err error) {
+	remove, err := s.ownData()
+	if err != nil {
 		return nil, err
 	}
-	for range w.settings.Rounds {
-		for _, connections := range workloads {
-			o, err := w.flood(ctx, connections)
+	defer remove()
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // each collection scans thousands of stacks, and delays the generator
+	var groups cpuGroups
+	if s.Share > 0 {
+		if groups, err = newCPUGroups(); err != nil {
+			return nil, fmt.Errorf("--share needs root and control groups, and --share 0 sets no limit: %w", err)
+		}
+	}
+	defer func() { err = errors.Join(err, groups.remove()) }()
+	servers, err := installed(ctx, s, progress)
+	if err != nil {
+		return nil, err
+	}
+	out := &overloads{Settings: s, Machine: thisMachine()}
+	for _, v := range servers {
+		groups.enclose(v)
+		out.Versions = append(out.Versions, v.name+": "+v.version)
+	}
+	for round := 1; round <= s.Rounds; round++ {
+		first := (round - 1) % len(servers)
+		for _, v := range slices.Concat(servers[first:], servers[:first]) {
+			w := &floodedCluster{testCluster: testCluster{settings: s, server: v, progress: progress}, groups: groups, round: round}
+			r, err := w.measure(ctx)
 			if err != nil {
-				return nil, err
+				return nil, fmt.Errorf("round %d: %s: %w", round, v.name, err)
 			}
-			fmt.Fprintf(w.progress, "overload over %d: peak %.0f/s, asked for %.0f/s, %.0f/s good (p99 %.0f us), %v, refused p99 %.0f us, unsent %d, probes %+v, other %.0f%% %v\n",
-				o.Connections, o.Peak, o.Rate, o.Goodput, o.Good.P99, o.Answers, o.Refused.P99, o.Unsent, o.Probes, 100*o.Machine.Other, o.Failures)
-			out.Floods = append(out.Floods, o)
+			out.Ramps = append(out.Ramps, r)
 		}
 	}
 	return out, nil
 }
 
-// flood finds the peak, then asks for twice as much over so many connections.
-func (w *testCluster) flood(ctx context.Context, connections int) (o overload, err error) {
-	v, pids, spec := w.server, w.cluster.pids(), w.closedLoop()
-	peak, err := loadgen.Run(ctx, spec, v.loads[0].dial, loadgen.Options{PIDs: pids})
-	if err != nil {
-		return o, err
-	}
-	o.Connections, o.Peak, o.PeakLat, o.Rate = connections, peak.PerSecond, peak.Latency, 2*peak.PerSecond
-	life, stop := context.WithCancel(ctx)
-	defer stop()
-	beside, err := startObserver(life, v.urls)
-	if err != nil {
-		return o, err
-	}
-	if err := sleep(ctx, calmTime); err != nil { // as long as after it
-		return o, err
-	}
-	begin := time.Now()
-	spec.Rate, spec.Arrivals, spec.Connections, spec.Duration = o.Rate, loadgen.Poisson, connections, w.settings.Flood
-	r, err := loadgen.Run(ctx, spec, v.loads[0].dial, loadgen.Options{PIDs: pids})
-	if err != nil {
-		return o, err
-	}
-	end := r.Started.Add(spec.Warmup + spec.Duration)
-	if err := sleep(ctx, time.Until(end.Add(calmTime))); err != nil {
-		return o, err
-	}
-	seen, err := beside.stop()
-	if err != nil {
-		return o, err
-	}
-	o.Probes = seen.judge(begin, end)
-	o.Goodput, o.Unsent, o.Failures, o.Good = r.PerSecond, r.Unsent, r.Failures, r.Kinds["put"].Latency
-	if get := r.Kinds["get"].Latency; get.P99 > o.Good.P99 {
-		o.Good = get
-	}
-	o.Answers = answers{}
-	for _, k := range r.Kinds {
-		for reason, n := range k.Answers {
-			o.Answers[reason] += n
-		}
-		if k.Failed.P99 > o.Refused.P99 {
-			o.Refused = k.Failed
-		}
-	}
-	for i, b := range peak.Servers.PeakRSS {
-		o.RSS[0] += float64(b)
-		o.RSS[1] += float64(r.Servers.PeakRSS[i])
-	}
-	if r.Machine != nil {
-		o.Machine = *r.Machine
-	}
-	return o, nil
+// floodedCluster is a cluster that lives for one ramp.
+type floodedCluster struct {
+	testCluster
+	groups cpuGroups
+	round  int
 }
 
-// judge sums up probes around a load from begin to end.
-func (o observed) judge(begin, end time.Time) (out probed) {
-	var before, refused, moving, after []float64
-	for _, s := range o.Stills {
-		if s.From.After(begin) && s.To.Before(end) {
-			out.Still += s.To.Sub(s.From).Seconds() / end.Sub(begin).Seconds()
-			out.StillMost = max(out.StillMost, float64(s.To.Sub(s.From))/1e3)
-		}
+// measure starts the nodes, finds their peak, offers each multiple of it, and removes the nodes.
+func (w *floodedCluster) measure(ctx context.Context) (r ramp, err error) {
+	if w.dir, err = os.MkdirTemp(w.settings.data, w.server.name+"-"); err != nil {
+		return r, err
 	}
-	for _, x := range o.Probes {
-		took := float64(x.Took) / 1e3
-		ok := x.Status >= 200 && x.Status < 300
-		switch {
-		case x.Status == http.StatusServiceUnavailable:
-			refused = append(refused, took)
-			if !x.heldUp(o.Stills) {
-				moving = append(moving, took)
-			}
-			if x.Took > promptly {
-				out.Late++
-			}
-			if !x.Wait {
-				out.NoWait++
-			}
-		case !ok:
-			out.OtherFailed++
-		case x.At.Before(begin):
-			before = append(before, took)
-		case x.At.After(end.Add(recoveryTime)):
-			after = append(after, took)
-		}
-		if !ok && x.At.After(end) {
-			out.LastRefusal = max(out.LastRefusal, x.At.Add(x.Took).Sub(end).Seconds())
-		}
+	defer os.RemoveAll(w.dir)
+	if err := w.launch(ctx); err != nil {
+		return r, err
 	}
-	out.Before, out.After, out.Refused = percentile(before, 99), percentile(after, 99), len(refused)
-	out.RefusedP99, out.RefusedMax, out.MovingP99 = percentile(refused, 99), percentile(refused, 100), percentile(moving, 99)
-	return out
+	defer func() {
+		err = errors.Join(err, w.cluster.gone(), w.groups.limit(0))
+		for i := range nodes { // an orderly stop takes seconds
+			err = errors.Join(err, w.cluster.kill(i))
+		}
+	}()
+	neighbour, err := w.prepareNeighbour(ctx)
+	if err != nil {
+		return r, err
+	}
+	if err := w.fill(ctx); err != nil {
+		return r, err
+	}
+	if r.Peak, err = w.findPeak(ctx); err != nil {
+		return r, err
+	}
+	for _, multiple := range w.settings.Multiples {
+		f, err := w.offer(ctx, multiple*r.Peak.Rate, neighbour)
+		if err != nil {
+			return r, err
+		}
+		r.Floods = append(r.Floods, f)
+		fmt.Fprintf(w.progress, "  x%-4v %v\n", multiple, floodRates{f, r.Peak.Rate, w.settings.Window})
+	}
+	return r, nil
 }
 
-// percentile of values in any order; 0 of none.
-func percentile(values []float64, p int) float64 {
-	if len(values) == 0 {
-		return 0
-	}
-	sorted := slices.Sorted(slices.Values(values))
-	return sorted[max(0, (len(sorted)*p+99)/100-1)]
+// writes is a closed loop of PUTs. With reads in the load, a server could raise its rate by refusing the writes.
+func (w *floodedCluster) writes() loadgen.Spec {
+	spec := w.settings.spec()
+	spec.Mix, spec.Seed = loadgen.Mix{loadgen.Put: 1}, uint64(w.round)
+	return spec
 }
 
-func (o *overloads) markdown() string {
-	var b strings.Builder
-	s := o.Settings
-	fmt.Fprintf(&b, "Measured on %v. Three nodes, %d keys with values of %d bytes, PUT and GET in equal parts, %s. Median (least–most).\n\n", o.Machine, s.Keys, s.Value, s.inRounds())
-	if o.Split {
-		b.WriteString("The servers had half of the processors, the client the other half.\n\n")
+func (w *floodedCluster) findPeak(ctx context.Context) (m measurement, err error) {
+	if err := w.drain(ctx); err != nil {
+		return m, err
 	}
-	b.WriteString(preliminary("other work", median(over(o.Floods, func(x overload) float64 { return x.Machine.Other }))))
-	columns := make([][]overload, len(workloads))
-	b.WriteString("| what |")
-	for i, n := range workloads {
-		fmt.Fprintf(&b, " %d connections |", n)
-		for _, x := range o.Floods {
-			if x.Connections == n {
-				columns[i] = append(columns[i], x)
+	r, err := loadgen.Run(ctx, w.writes(), w.server.loads[0].dial, loadgen.Options{PIDs: w.cluster.pids()})
+	if err := errors.Join(err, context.Cause(ctx)); err != nil {
+		return m, err
+	}
+	if r.PerSecond == 0 {
+		return m, fmt.Errorf("no request of the closed loop succeeded: %q", r.Failures)
+	}
+	m = measured(w.round, w.server.name, loadPut, r)
+	fmt.Fprintf(w.progress, "round %d  %s: peak %.0f/s, p99 %.0f ms, errors %d %q\n",
+		m.Round, m.Server, m.Rate, m.Lat.P99/1e3, m.Errors, r.Failures)
+	return m, nil
+}
+
+// offer runs the flood and the neighbour side by side.
+func (w *floodedCluster) offer(ctx context.Context, rate float64, neighbour loadgen.Offer) (f flood, err error) {
+	if err := w.drain(ctx); err != nil {
+		return f, err
+	}
+	load := loadgen.Offer{Spec: w.writes(), Deadline: clientDeadline, Nodes: nodes, Dial: w.server.loads[0].dial, PIDs: w.cluster.pids()}
+	load.Spec.Rate, load.Spec.Arrivals = rate, loadgen.Poisson
+	both, ctx := errgroup.WithContext(ctx)
+	both.Go(func() (err error) {
+		f.Load, err = load.Run(ctx)
+		return err
+	})
+	both.Go(func() (err error) {
+		f.Neighbour, err = neighbour.Run(ctx)
+		return err
+	})
+	err = both.Wait()
+	return f, err
+}
+
+// drain lets the nodes work off the previous load without their limit, and sets the limit again.
+// It waits until all nodes together use less than a tenth of a processor, for drainTime at most.
+func (w *floodedCluster) drain(ctx context.Context) error {
+	if err := w.groups.limit(0); err != nil {
+		return err
+	}
+	before := -drainStep
+	for range drainTime / drainStep {
+		var used time.Duration
+		for _, pid := range w.cluster.pids() {
+			cpu, err := cpuOfProcess(pid)
+			if err != nil {
+				return err
 			}
+			used += cpu
+		}
+		if used-before < drainStep/10 {
+			break
+		}
+		before = used
+		if err := sleep(ctx, drainStep); err != nil {
+			return err
 		}
 	}
-	b.WriteString("\n| --- |" + strings.Repeat(" --- |", len(workloads)) + "\n")
-	row := func(what string, of func(overload) float64) {
-		fmt.Fprintf(&b, "| %s |", what)
-		for _, floods := range columns {
-			fmt.Fprintf(&b, " %s |", spread(over(floods, of)))
-		}
-		b.WriteString("\n")
+	return w.groups.limit(w.settings.Share)
+}
+
+// prepareNeighbour writes the neighbour's keys, and returns its load. That load has no warm-up: the start of a flood must not hurt it.
+func (w *floodedCluster) prepareNeighbour(ctx context.Context) (loadgen.Offer, error) {
+	spec := w.closedLoop()
+	spec.Keys, spec.Rate, spec.Arrivals = quietKeys, quietRate, loadgen.Even
+	spec.Warmup, spec.Duration = 0, spec.Warmup+spec.Duration
+	dial, err := quietDialer(ctx, w.server)
+	if err == nil {
+		err = loadgen.Preload(ctx, spec, dial, new(atomic.Int64))
 	}
-	share := func(of func(overload) int64) func(overload) float64 {
-		return func(x overload) float64 {
-			all := x.Unsent
-			for _, n := range x.Answers {
-				all += n
+	return loadgen.Offer{Spec: spec, Deadline: clientDeadline, Nodes: nodes, Dial: dial}, err
+}
+
+// quietDialer connects to another bucket of Dunlin, which it sets up, or to another prefix of etcd.
+func quietDialer(ctx context.Context, v *server) (loadgen.Dialer, error) {
+	if v.name == "etcd" {
+		return func(ctx context.Context, i int) (loadgen.Conn, error) {
+			c, err := v.loads[0].dial(ctx, i)
+			if err != nil {
+				return nil, err
 			}
-			return 100 * float64(of(x)) / float64(all)
-		}
+			return prefixedConn{c}, nil
+		}, nil
 	}
-	row(fmt.Sprintf("peak: closed loop of %d connections, operations/s", s.Connections), func(x overload) float64 { return x.Peak })
-	row(fmt.Sprintf("done, when twice the peak is asked for, for %v", s.Flood), func(x overload) float64 { return x.Goodput })
-	row("done, of the peak", func(x overload) float64 { return x.Goodput / x.Peak })
-	row("p99 of what was done, ms", func(x overload) float64 { return x.Good.P99 / 1e3 })
-	row("refused with 503, %", share(func(x overload) int64 { return x.Answers["503"] }))
-	row("failed otherwise, %", share(func(x overload) int64 {
-		n := int64(0)
-		for reason, m := range x.Answers {
-			if reason != "503" && reason != "404" && !strings.HasPrefix(reason, "2") {
-				n += m
-			}
-		}
-		return n
-	}))
-	row("not even sent by the client, %", share(func(x overload) int64 { return x.Unsent }))
-	row("the machine stood still, % of the time", func(x overload) float64 { return 100 * x.Probes.Still })
-	if slices.ContainsFunc(o.Floods, func(x overload) bool { return x.Answers["503"] > 0 || x.Probes.Refused > 0 }) {
-		row("refusals: p50 from when it was due, ms", func(x overload) float64 { return x.Refused.P50 / 1e3 })
-		row("refusals: p99 from when it was due, ms", func(x overload) float64 { return x.Refused.P99 / 1e3 })
-		row("single requests beside the load: p99 of refusals, ms", func(x overload) float64 { return x.Probes.RefusedP99 / 1e3 })
-		row("the same, without those that a pause of the machine delayed, ms", func(x overload) float64 { return x.Probes.MovingP99 / 1e3 })
-		row("refused without `Retry-After`", func(x overload) float64 { return float64(x.Probes.NoWait) })
-		row("the last refusal after the load, s", func(x overload) float64 { return x.Probes.LastRefusal })
+	c, err := client.New(v.urls, client.Options{})
+	if err != nil {
+		return nil, err
 	}
-	row("p99 of single requests before the load, ms", func(x overload) float64 { return x.Probes.Before / 1e3 })
-	row(fmt.Sprintf("and from %v after it, ms", recoveryTime), func(x overload) float64 { return x.Probes.After / 1e3 })
-	row("peak memory of three nodes, MiB", func(x overload) float64 { return x.RSS[1] / (1 << 20) })
-	return b.String()
+	defer c.Close()
+	_, err = c.Bucket(quietBucket).SetProperties(ctx, client.Properties{"conflict": "lww"})
+	target := v.target
+	target.Bucket = quietBucket
+	return target.Dialer(), err
+}
+
+type prefixedConn struct{ loadgen.Conn }
+
+// Do does op with the neighbour's prefix before its key.
+func (c prefixedConn) Do(op *loadgen.Op) loadgen.Answer {
+	own := *op
+	own.Key = append([]byte(quietBucket+"/"), op.Key...)
+	return c.Conn.Do(&own)
 }

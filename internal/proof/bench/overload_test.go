@@ -1,135 +1,99 @@
 package main
 
 import (
-	"bytes"
-	"encoding/json"
+	"image/png"
 	"io"
-	"net/http"
-	"net/http/httptest"
-	"runtime"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/proof/loadgen"
 )
 
-func TestProbesAreJudgedByWhenTheyWere(t *testing.T) {
-	begin := time.Unix(1000, 0)
-	end := begin.Add(10 * time.Second)
-	at := func(s float64, took time.Duration, status int) probe {
-		return probe{At: begin.Add(time.Duration(s * float64(time.Second))), Took: took, Status: status, Wait: status == 503}
+func twoRamps() *overloads {
+	o := &overloads{Settings: settings{Rounds: 2, Window: 2 * time.Second, Share: 20, Multiples: []float64{1.7}}}
+	for _, peak := range []float64{1000, 2000} {
+		o.Ramps = append(o.Ramps, ramp{Peak: measurement{Server: base, Rate: peak, CPU: 300}, Floods: []flood{{
+			Load:      loadgen.Outcome{Done: 1800, Refused: 1200, Failed: 200, Unanswered: 800},
+			Neighbour: loadgen.Outcome{Done: 97, Refused: 1, Unanswered: 2, Latency: loadgen.Latency{P50: 4000, P99: 1e6}},
+		}}}, ramp{Peak: measurement{Server: "etcd", Rate: 500}, Floods: []flood{{Load: loadgen.Outcome{Unanswered: 1700}}}})
 	}
-	still := func(from, to float64) span { return span{at(from, 0, 0).At, at(to, 0, 0).At} }
-	silent := at(4, 30*time.Millisecond, 503)
-	silent.Wait = false
-	got := observed{Probes: []probe{
-		at(-1, 2*time.Millisecond, 200), at(-2, time.Millisecond, 204),
-		at(1, time.Second, 200), // done, however late: the load's own latencies tell that
-		at(2, 10*time.Millisecond, 503), at(3, 60*time.Millisecond, 503), silent, at(5, time.Second, 504), at(6, time.Second, 0),
-		at(10.5, 250*time.Millisecond, 503), at(11, time.Second, 204),
-		at(12.5, 4*time.Millisecond, 204), at(13, 3*time.Millisecond, 200),
-	}, Stills: []span{
-		still(-0.1, 0.1),                   // not all of it belongs to the load
-		still(2.95, 3.05),                  // one refusal was under way
-		still(4.5, 4.6), still(10.2, 10.4), // the last came while that was caught up with
-	}}.judge(begin, end)
-	want := probed{
-		Before: 2000, Refused: 4, RefusedP99: 250_000, RefusedMax: 250_000, Late: 2, NoWait: 1, LastRefusal: 0.75, After: 4000, OtherFailed: 2, MovingP99: 30_000, Still: 0.02, StillMost: 100_000,
-	}
-	if got != want {
-		t.Errorf("got  %+v\nwant %+v", got, want)
-	}
-}
-
-func TestStandstillsThatOverlapAreOne(t *testing.T) {
-	s := func(from, to int64) span { return span{time.Unix(from, 0), time.Unix(to, 0)} }
-	got := union([]span{s(7, 8), s(1, 4), s(2, 3), s(4, 5), s(9, 10)})
-	if want := []span{s(1, 5), s(7, 8), s(9, 10)}; !slices.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
-	}
-	if got := union(nil); got != nil {
-		t.Errorf("of none: %v", got)
-	}
-}
-
-// The process beside the load asks in turn for a value and with one, and tells what it was answered.
-func TestObserverAsks(t *testing.T) {
-	var puts, gets atomic.Int64
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodPut {
-			puts.Add(1)
-			w.WriteHeader(http.StatusNoContent)
-			return
-		}
-		gets.Add(1)
-		w.Header().Set("Retry-After", "1")
-		w.WriteHeader(http.StatusServiceUnavailable)
-	}))
-	defer s.Close()
-	in, end := io.Pipe()
-	go func() {
-		for puts.Load() < 3 || gets.Load() < 3 {
-			runtime.Gosched()
-		}
-		end.Close()
-	}()
-	var out bytes.Buffer
-	if err := observe([]string{s.URL}, in, &out); err != nil {
-		t.Fatal(err)
-	}
-	var seen observed
-	if err := json.Unmarshal(out.Bytes(), &seen); err != nil {
-		t.Fatal(err)
-	}
-	refused := 0
-	for _, p := range seen.Probes {
-		if p.Wait != (p.Status == 503) || p.Took <= 0 || p.Status != 503 && p.Status != 204 {
-			t.Errorf("%+v", p)
-		}
-		if p.Wait {
-			refused++
-		}
-	}
-	if int64(refused) != gets.Load() || int64(len(seen.Probes)) != gets.Load()+puts.Load() {
-		t.Errorf("%d probes, %d refused, of %d and %d", len(seen.Probes), refused, puts.Load(), gets.Load())
-	}
+	return o
 }
 
 func TestOverloadIsComparedWithThePeakOfItsRound(t *testing.T) {
-	o := &overloads{Settings: settings{Keys: 1000, Value: 100, Rounds: 2, Connections: 64, Flood: time.Minute}, Split: true}
-	for _, peak := range []float64{1000, 2000} {
-		o.Floods = append(o.Floods, overload{Connections: workloads[1], Peak: 3000, Goodput: 1500}, overload{
-			Connections: workloads[0], Peak: peak, Rate: 2 * peak, Goodput: 900, Answers: answers{"200": 50, "204": 40, "404": 1, "503": 105, "504": 2, "timeout": 1}, Unsent: 1,
-			Good: loadgen.Latency{P99: 100_000}, Refused: loadgen.Latency{P50: 3000, P99: 20_000}, RSS: [2]float64{100 << 20, 150 << 20},
-		})
+	saved, plot := filepath.Join(t.TempDir(), "run.json"), filepath.Join(t.TempDir(), "overload.png")
+	if err := publish(settings{out: saved}, twoRamps(), io.Discard); err != nil {
+		t.Fatal(err)
 	}
-	text := o.markdown()
+	var text strings.Builder
+	if err := run(t.Context(), []string{"--overload", "--from", saved, "--plot", plot}, &text, io.Discard); err != nil {
+		t.Fatal(err)
+	}
 	for _, want := range []string{
-		"The servers had half of the processors, the client the other half.",
-		"| done, of the peak | 0.68 (0.45–0.90) | 0.50 |",
-		"| refused with 503, % | 52.5 |",
-		"| failed otherwise, % | 1.50 |",
-		"| not even sent by the client, % | 0.50 |",
-		"| peak memory of three nodes, MiB | 150 |",
+		"with 20% of a processor each", "](overload.png)", "The generator kept up",
+		"| dunlin | 1500 (1000–2000) | 0 | 0 | 15.0 (10.0–20.0) |",
+		"| dunlin | 1.7 | 67.5 (45.0–90.0) | 30.0 | 5.00 | 20.0 | 4.00 | 1000 | 3.00 |",
+		"| etcd | 1.7 | 0 | 0 | 0 | 100 |",
 	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("%q is not in\n%s", want, text)
+		if !strings.Contains(text.String(), want) {
+			t.Errorf("%q is not in\n%s", want, &text)
 		}
 	}
-	if strings.Contains(text, "Preliminary") {
-		t.Error("nothing else used the machine:", text)
+	f, err := os.Open(plot)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if !strings.Contains(text, "`Retry-After`") {
-		t.Error("does not tell how requests were refused:", text)
+	defer f.Close()
+	if c, err := png.DecodeConfig(f); err != nil || c.Height != 2*panelHeight {
+		t.Errorf("the plot: %+v, %v", c, err)
 	}
-	for i := range o.Floods {
-		o.Floods[i].Answers = answers{"200": 50}
+}
+
+func TestOverloadMarksTheRowOfALateGenerator(t *testing.T) {
+	for _, late := range []loadgen.Outcome{{Unsent: 1}, {Lag: loadgen.Latency{P99: 51_000}}} {
+		o := twoRamps()
+		o.Ramps[3].Floods[0].Load = late
+		text := o.markdown()
+		for _, want := range []string{"| etcd | 1.7 † |", "| dunlin | 1.7 |", "The generator fell behind"} {
+			if !strings.Contains(text, want) {
+				t.Errorf("%q is not in\n%s", want, text)
+			}
+		}
 	}
-	if text := o.markdown(); strings.Contains(text, "`Retry-After`") || !strings.Contains(text, "| refused with 503, % | 0 |") {
-		t.Error("tells how requests were refused, and none was:", text)
+}
+
+func TestOverloadFlags(t *testing.T) {
+	s, err := parse(strings.Fields("--overload --earlier old --multiples 1,1.7"), io.Discard)
+	if err != nil || !strings.HasPrefix(s.only, "dunlin,dunlin-earlier") || !slices.Equal(s.Multiples, []float64{1, 1.7}) || s.Rounds != 3 {
+		t.Errorf("%+v, %v", s, err)
+	}
+	for _, bad := range []string{"--multiples=2,1", "--multiples=0", "--multiples=NaN", "--multiples=11", "--share=4", "--servers=redis"} {
+		if _, err := parse([]string{"--overload", bad}, io.Discard); err == nil {
+			t.Errorf("%s is taken", bad)
+		}
+	}
+}
+
+func TestCPUGroupsOfBothVersions(t *testing.T) {
+	for _, c := range []struct{ own, parent, file, limited, lifted string }{
+		{"3:cpuset:/x\n2:cpu,cpuacct:/job\n0::/\n", "/sys/fs/cgroup/cpu/job", "cpu.cfs_quota_us", "4000", "-1"},
+		{"0::/user.slice\n", "/sys/fs/cgroup", "cpu.max", "4000 20000", "max"},
+	} {
+		parent, version1 := cpuParent(c.own)
+		if parent != c.parent {
+			t.Errorf("%q: the parent is %s", c.own, parent)
+		}
+		g := cpuGroups{dirs: []string{t.TempDir()}, version1: version1}
+		for percent, want := range map[int]string{20: c.limited, 0: c.lifted} {
+			err := g.limit(percent)
+			if got, _ := os.ReadFile(filepath.Join(g.dirs[0], c.file)); err != nil || string(got) != want {
+				t.Errorf("%d%%: %s has %q, want %q; %v", percent, c.file, got, want, err)
+			}
+		}
 	}
 }
 
@@ -155,10 +119,10 @@ func TestFreezeIsComparedWithTheHealthyWindowOfItsRound(t *testing.T) {
 }
 
 func TestModesAreForThemselves(t *testing.T) {
-	if s, err := parse([]string{"--overload", "--flood", "5s"}, io.Discard); err != nil || s.asked != "overload" || s.Flood != 5*time.Second {
+	if s, err := parse([]string{"--overload", "--share", "8"}, io.Discard); err != nil || s.asked != "overload" || s.Share != 8 {
 		t.Errorf("%+v, %v", s, err)
 	}
-	for _, args := range [][]string{{"--frozen", "--overload"}, {"--frozen", "--rate", "0"}, {"--overload", "--healing"}, {"--overload", "--flood", "0s"}, {"--worn", "--join"}, {"--worn", "--overwrites", "0"}} {
+	for _, args := range [][]string{{"--frozen", "--overload"}, {"--frozen", "--rate", "0"}, {"--overload", "--healing"}, {"--overload", "--window", "0s"}, {"--worn", "--join"}, {"--worn", "--overwrites", "0"}} {
 		if _, err := parse(args, io.Discard); err == nil {
 			t.Errorf("%v is taken", args)
 		}
