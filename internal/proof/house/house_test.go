@@ -70,6 +70,7 @@ var floors = map[string]int{
 	"coordinator":               4,
 	"internal/buckets":          4,
 	"internal/lastbackup":       4,
+	"internal/usage":            4,
 	"internal/lastdrop":         4,
 	"internal/access":           4,
 	"internal/strong":           4,
