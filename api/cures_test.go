@@ -100,7 +100,7 @@ func TestTheAdviceOfARefusalWorks(t *testing.T) {
 		"dw without fsync": {opt: Options{Durability: OS}, refused: put("?dw=3"), advice: "leave dw out", followed: put("")},
 		"timeout":          {refused: put("?timeout=2m"), advice: "to 1m0s", followed: put("?timeout=1m0s")},
 		"ttl":              {refused: put("?ttl=1d"), advice: "the unit ms, s, m or h", followed: put("?ttl=24h")},
-		"no parameters":    {refused: exchange{method: "GET", target: "/buckets?r=1"}, advice: "takes none", followed: exchange{method: "GET", target: "/buckets"}},
+		"no parameters":    {refused: exchange{method: "GET", target: "/cluster/members?r=1"}, advice: "takes none", followed: exchange{method: "GET", target: "/cluster/members"}},
 		"n below w":        {before: once(bucket(`{"w":3}`)), refused: bucket(`{"n":2}`), advice: "set w in the same request", followed: bucket(`{"n":2,"w":2}`)},
 		"no JSON":          {refused: bucket(`{}`, "Content-Type", "text/xml"), advice: "send JSON", followed: bucket(`{}`, "Content-Type", "application/json")},
 		"a forced removal": {refused: exchange{method: "POST", target: "/cluster/remove/n2?force=true"}, advice: "at_risk=1",

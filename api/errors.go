@@ -66,6 +66,9 @@ func (a *api) writeFailure(err error) *web.Problem {
 	if p := cmp.Or(strongRefusal(err), changeRefusal(err)); p != nil {
 		return p.NothingStored()
 	}
+	if full, ok := errors.AsType[*kv.QuotaError](err); ok {
+		return quotaRefusal(full)
+	}
 	if errors.Is(err, kv.ErrKeepTTL) {
 		return web.BadParameter("keepttl", err.Error()).NothingStored()
 	}

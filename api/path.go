@@ -46,6 +46,7 @@ func (a *api) target(bucket, key string) (target, *web.Problem) {
 	if t.Strong = e.Base().Strong(bucket); t.Strong {
 		own := t.Props
 		t.Props = buckets.Properties{R: "quorum", W: "quorum", TTL: own.TTL, Session: own.Session, Changes: own.Changes} // it ignores the others
+		t.Props.MaxSize = own.MaxSize
 	} else if e.Newest().Strong(bucket) {
 		return t, web.NewProblem(http.StatusServiceUnavailable, "not-ready", "the bucket is becoming strong, which needs every member; /cluster/transfers shows whom it waits for")
 	}

@@ -94,7 +94,7 @@ func TestRoutesRefuseUnknownParameters(t *testing.T) {
 func TestEveryPropertyIsServed(t *testing.T) {
 	w := newWorld(t, Options{})
 	w.want(200, "PUT", "/buckets/lww", `{"conflict":"lww"}`) // it excludes a type
-	const all = `{"r":1,"w":1,"type":"set","ttl":"24h","session":true,"changes":"2h","sloppy":false}`
+	const all = `{"r":1,"w":1,"type":"set","ttl":"24h","session":true,"changes":"2h","sloppy":false,"max_size":"1GiB"}`
 	answer := w.want(200, "PUT", "/buckets/b", all).Body.Bytes()
 	properties := reflect.ValueOf(w.Buckets.Get("b"))
 	for i := range properties.NumField() {

@@ -105,7 +105,7 @@ func (p *Problem) doubt(earlier bool) {
 	}
 }
 
-// Is makes errors.Is match ErrNotFound and ErrPrecondition by status, and
+// Is makes errors.Is match ErrNotFound and ErrPrecondition by status, ErrQuota by type, and
 // ErrOutcomeUnknown by Outcome.
 func (p *Problem) Is(target error) bool {
 	switch target {
@@ -113,6 +113,8 @@ func (p *Problem) Is(target error) bool {
 		return p.Status == http.StatusNotFound
 	case ErrPrecondition:
 		return p.Status == http.StatusPreconditionFailed || p.Status == http.StatusNotModified // the latter of a read
+	case ErrQuota:
+		return p.Type == "urn:dunlin:problem:quota"
 	case ErrOutcomeUnknown:
 		return p.Outcome == OutcomeIndeterminate
 	}

@@ -58,6 +58,8 @@ func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, to placem
 			c.TTL, p = durationProperty(name, value, buckets.MinTTL, buckets.MaxTTL)
 		case "changes":
 			c.Changes, p = durationProperty(name, value, buckets.MinChanges, buckets.MaxChanges)
+		case "max_size":
+			c.MaxSize, p = sizeProperty(name, value)
 		case "session":
 			c.Session = new(bool)
 			if err := json.Unmarshal(value, c.Session); err != nil { // null: the default, which is false
@@ -77,7 +79,7 @@ func (a *API) parsePatch(body []byte, bucket string) (c buckets.Patch, to placem
 				p = web.BadParameter(name, "the body names another bucket than the path")
 			}
 		default:
-			p = web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown property %q; there are r, w, sloppy, consistency, conflict, type, ttl, changes, session and n", web.Shorten(name)))
+			p = web.BadParameter(web.Shorten(name), fmt.Sprintf("unknown property %q; there are r, w, sloppy, consistency, conflict, type, ttl, max_size, changes, session and n", web.Shorten(name)))
 		}
 		if p != nil {
 			return c, to, p

@@ -4,6 +4,8 @@ paths:
       operationId: listBuckets
       tags: [buckets]
       summary: List the buckets that the user may read
+      parameters:
+        - &usage {name: usage, in: query, description: Add each bucket's keys and bytes., schema: {type: boolean, default: false}}
       responses:
         '200':
           description: The buckets that have keys or properties
@@ -19,6 +21,8 @@ paths:
       operationId: getBucket
       tags: [buckets]
       summary: Show the properties of a bucket
+      parameters:
+        - *usage
       responses:
         '200':
           description: The properties, with the defaults of those that are not set
@@ -96,12 +100,23 @@ components:
         type: {type: string, enum: [counter, set, document]}
         changes: {type: string, description: How long followers can catch up}
         consistency: {type: string, enum: [strong]}
+        max_size: {type: string, description: 'The quota, such as 20GiB'}
+        usage: {$ref: '#/components/schemas/BucketUsage'}
         missing: {$ref: '#/components/schemas/Names', description: 'Live members that have not confirmed the change; for a `type`, also those that are down'}
         epoch: {type: integer, format: int64, description: The epoch that changes n or consistency}
         progress: {type: string, description: The path to watch}
         cost: {type: string, description: What gets worse with the new n}
       examples:
         - {bucket: cache, n: 3, r: quorum, w: quorum, conflict: lww, ttl: 24h0m0s}
+    BucketUsage:
+      type: object
+      description: What a bucket holds. Each key counts once.
+      required: [keys, bytes, complete, full]
+      properties:
+        keys: {type: integer, format: int64}
+        bytes: {type: integer, format: int64, description: 'Of keys, values and versions'}
+        complete: {type: boolean, description: 'false: some partitions were not counted, so the figures are estimates.'}
+        full: {type: boolean, description: The bytes have reached `max_size`.}
     BucketChange:
       type: object
       description: The properties to change. null restores a default, and so does an empty `r`, `w`, `conflict`, `type`, `changes` or `ttl`.
@@ -112,6 +127,7 @@ components:
         sloppy: {type: [boolean, 'null'], description: The default of the parameter `sloppy`. A strong bucket refuses true.}
         conflict: {type: [string, 'null'], description: '`siblings`, or `lww`: the latest write wins.'}
         ttl: {type: [string, 'null'], description: 'The lifetime of values, from 1ms to ten years'}
+        max_size: {type: [string, 'null'], description: 'A soft quota, such as 500MB or 20GiB. Beyond it, writes of values get 507.'}
         session: {type: [boolean, 'null'], description: Each client has a session without asking for it.}
         type: {type: [string, 'null'], description: '`counter`, `set` or `document`: the nodes merge the values.'}
         changes: {type: [string, 'null'], description: 'Lets clients follow the bucket, and catch up for so long: 2h to 720h'}

@@ -121,7 +121,7 @@ components:
             - 500: `internal`; 501: `not-implemented`; 502: `member`
             - 503: `quorum-unavailable`, `replica-corrupt`, `overloaded`, `not-ready`, `cancelled`, `membership`, `retry-forgotten`, `stamp-ahead`
             - 504: `quorum-timeout`, `timeout`
-            - 507: `disk-full`
+            - 507: `disk-full`, `quota`
         title: {type: string}
         status: {type: integer}
         detail: {type: string, description: 'The cause and the cure, for people'}

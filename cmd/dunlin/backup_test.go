@@ -102,6 +102,8 @@ func TestBucketsAreListedSetAndDropped(t *testing.T) {
 	command(t, "", "bucket set b lww", 1, "name=value")
 	command(t, "", "bucket ls", 0, "session=true ttl=24h0m0s")
 	command(t, "key,value\na,1\nb,2\n", "import b -", 0, "")
+	command(t, "", "bucket set b max_size=10", 0, `"max_size":"10B"`)
+	command(t, "", "bucket ls --usage", 0, "10B (full)")
 	command(t, "no\n", "bucket rm b", 1, "bucket b has 2 keys")
 	command(t, "yes\n", "bucket rm b --keep-properties", 0, "2 keys deleted")
 	command(t, "", "bucket show b", 0, `"conflict":"lww"`)

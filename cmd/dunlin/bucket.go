@@ -26,6 +26,7 @@ type bucketCmd struct {
 
 type bucketLs struct {
 	nodes `embed:""`
+	Usage bool `help:"Show the keys and the size of each bucket instead, the largest first."`
 }
 
 type bucketShow struct {
@@ -36,7 +37,7 @@ type bucketShow struct {
 type bucketSet struct {
 	nodes      `embed:""`
 	Bucket     string   `arg:"" help:"Name of the bucket."`
-	Properties []string `arg:"" name:"name=value" help:"Such as conflict=lww ttl=24h, sloppy=false, type=counter or consistency=strong. An empty value restores the default."`
+	Properties []string `arg:"" name:"name=value" help:"Such as conflict=lww ttl=24h, sloppy=false, max_size=20GiB, type=counter or consistency=strong. An empty value restores the default."`
 }
 
 type bucketRm struct {
@@ -49,6 +50,9 @@ type bucketRm struct {
 // Run lists the buckets.
 func (c *bucketLs) Run(ctx context.Context, s *streams) error {
 	return c.with(ctx, func(ctx context.Context, cluster *client.Client) error {
+		if c.Usage {
+			return listUsage(ctx, s.out, cluster)
+		}
 		buckets, missing, err := cluster.BucketProperties(ctx)
 		if err != nil {
 			return err

@@ -184,7 +184,11 @@ func (r *restorer) write(ctx context.Context, src Source, info Info, targets []*
 		return aboutRemoval(ctx, src, err)
 	case r.done.Keys != total:
 		return aboutRemoval(ctx, src, errReplaced)
-	case r.Users:
+	}
+	for _, t := range targets {
+		r.giveQuota(ctx, t)
+	}
+	if r.Users {
 		return r.restoreUsers(ctx, info.Users)
 	}
 	return nil

@@ -22,6 +22,7 @@ type target struct {
 	RestoredBucket
 	want    client.Properties // of the backup; nil if they were in a damaged part
 	have    client.Properties // in the cluster
+	quota   any               // the max_size that the bucket gets after its keys; nil: none
 	inUse   bool              // it holds keys, or may
 	untyped int64             // keys whose values are restored past the bucket's type
 	unheard bool              // a key was written as form.unheard
@@ -32,13 +33,16 @@ func (t *target) strong() bool { return t.have["consistency"] == "strong" }
 // fixedDefaults are the same in every cluster. So a backup without one of these properties says that the bucket had the default.
 // The defaults of n, r and w are those of the new cluster.
 var fixedDefaults = client.Properties{
-	"conflict": "siblings", "ttl": nil, "session": nil, "type": nil, "changes": nil, "consistency": nil, "sloppy": nil,
+	"conflict": "siblings", "ttl": nil, "session": nil, "type": nil, "changes": nil, "consistency": nil, "sloppy": nil, "max_size": nil,
 }
 
 // differences returns the properties of the backup that the bucket does not have. nil stands for none.
 func (t *target) differences() client.Properties {
 	want := maps.Clone(fixedDefaults)
 	maps.Copy(want, t.want)
+	if t.quota != nil {
+		delete(want, "max_size")
+	}
 	return differing(want, t.have)
 }
 
@@ -221,6 +225,7 @@ func (r *restorer) giveProperties(ctx context.Context, t *target) (refusal, err 
 		refusal = fmt.Errorf("a change of n needs every member; start %s", strings.Join(down, ", "))
 		maps.DeleteFunc(change, func(name string, _ any) bool { return name == "n" || name == "r" || name == "w" })
 	}
+	t.postponeQuota(change)
 	t.Set = client.Properties{}
 	if err := r.set(ctx, t, change); err == nil || !lasting(err) {
 		return refusal, err

@@ -29,6 +29,9 @@ const goldenType = "9a03a16201c41001000000000000000000000000000000a131a0c200c2a3
 // goldenChanges is a record of version 4.
 const goldenChanges = "9b04a16201c41001000000000000000000000000000000a131a0c200c2a3736574ce006ddd00"
 
+// goldenQuota is a record of version 6.
+const goldenQuota = "9d06a16201c41001000000000000000000000000000000a131a0c200c2a3736574ce006ddd00c3cf0000000500000000"
+
 // goldenStrict is a record of version 5.
 const goldenStrict = "9c05a16201c41001000000000000000000000000000000a131a0c200c2a3736574ce006ddd00c3"
 
@@ -86,7 +89,7 @@ func TestMessagesStay(t *testing.T) {
 // A property that a record leaves out is lost when a node restarts, and never reaches another node.
 func TestEveryPropertyIsStored(t *testing.T) {
 	want := record{"b", Properties{R: "1", W: "all", LastWriteWins: true, TTL: time.Hour, Session: true, Version: Version{Stamp: 1, Node: ring.NodeID{1}}}}
-	want.Changes, want.Strict = MinChanges, true
+	want.Changes, want.Strict, want.MaxSize = MinChanges, true, 20<<30
 	typed := want
 	typed.LastWriteWins, typed.Type = false, crdt.Document // they exclude each other
 	properties := reflect.ValueOf(want.Properties)
@@ -127,8 +130,12 @@ func TestRecordsOfOtherVersions(t *testing.T) {
 	if got := hex.EncodeToString(plain.Bytes()); got != goldenStrict {
 		t.Errorf("with strict quorums: %s", got)
 	}
+	plain.MaxSize = 20 << 30
+	if got := hex.EncodeToString(plain.Bytes()); got != goldenQuota {
+		t.Errorf("with a quota: %s", got)
+	}
 	later := append(plain.Bytes(), 0xc3)
-	later[0], later[1] = 0x9d, 6
+	later[0], later[1] = 0x9e, 7
 	if r, err := parseRecord(later); err == nil {
 		t.Errorf("a later version is read as %+v", r)
 	}
@@ -137,6 +144,7 @@ func TestRecordsOfOtherVersions(t *testing.T) {
 func TestNewPropertiesWaitForAllMembers(t *testing.T) {
 	patches := map[Feature]Patch{Sessions: {Session: new(true)}, Types: {Type: new("set")}, Feeds: {Changes: new(MinChanges)}}
 	patches[StrictQuorums] = Patch{Strict: new(true)}
+	patches[Quotas] = Patch{MaxSize: new(int64(1))}
 	for feature, patch := range patches {
 		older := map[Feature][]ring.NodeID{feature: {{3}, {2}}}
 		d := testnet.New(1).Deps(1)
@@ -151,7 +159,7 @@ func TestNewPropertiesWaitForAllMembers(t *testing.T) {
 		if _, err := g.Set(t.Context(), "b", patch); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "n2, n3") || len(g.Names()) > 0 {
 			t.Errorf("%s with older members: %v", feature, err)
 		}
-		off := Patch{Session: new(false), Type: new(""), Changes: new(time.Duration), Strict: new(false)}
+		off := Patch{Session: new(false), Type: new(""), Changes: new(time.Duration), Strict: new(false), MaxSize: new(int64)}
 		if _, err := g.Set(t.Context(), "b", off); err != nil {
 			t.Errorf("%s switched off: %v", feature, err)
 		}

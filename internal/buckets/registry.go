@@ -40,6 +40,8 @@ type Deps struct {
 	// Followed is told Properties.Changes of all buckets that have it: before New returns, and before any change is shown or confirmed.
 	// Nil: nobody wants to know.
 	Followed func(map[string]time.Duration)
+	// Limited is like Followed, for Properties.MaxSize.
+	Limited func(map[string]int64)
 	// Sick reports whether a member's disk cannot store a change. Such a member is sent the change, and counts as down. Nil: none is.
 	Sick func(ring.NodeID) bool
 }
@@ -54,6 +56,7 @@ const (
 	Feeds         Feature = "changes"
 	Regions       Feature = "regions" // the values local and each of r and w
 	StrictQuorums Feature = "sloppy"
+	Quotas        Feature = "max_size"
 )
 
 func (d Deps) sick(member ring.NodeID) bool { return d.Sick != nil && d.Sick(member) }
@@ -90,6 +93,7 @@ const (
 	metaPrefix   = "bucket/"
 	wholePrefix  = "bucket-whole/"  // for records that release 0.3 cannot read
 	strictPrefix = "bucket-strict/" // for records that release 0.4 cannot read
+	quotaPrefix  = "bucket-quota/"  // for those of them that have a max_size
 	// maxKnown bounds what peers can make a node hold. It is above MaxBuckets, which bounds only what clients add:
 	// the two sides of a cut may each have added that many, and nodes must converge nevertheless.
 	maxKnown = 2 * MaxBuckets
@@ -117,14 +121,22 @@ func New(d Deps) (*Registry, error) {
 	node := spread.Deps{Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Members: d.Members, Log: d.Log}
 	table, err := spread.New(node, spread.Kind[record]{
 		What: "bucket properties", Stored: metaPrefix, Endpoints: "buckets.", Most: maxKnown, Parse: parseRecord, Merge: newest,
-		Extensions: []spread.Extension[record]{{Without: withoutChanges, Stored: wholePrefix}, {Without: withoutStrict, Stored: strictPrefix}},
+		Extensions: []spread.Extension[record]{
+			{Without: withoutChanges, Stored: wholePrefix},
+			{Without: withoutStrict, Stored: strictPrefix},
+			{Without: withoutQuota, Stored: quotaPrefix},
+		},
 		Changed: func(all map[string]record) {
 			d.tellFollowed(all)
+			d.publishLimits(all)
 			confirmed.follow(all)
 		},
 		For: func(peer ring.NodeID, r record) record {
 			r.Session = r.Session && !d.outdated(Sessions, peer)
 			r.Strict = r.Strict && !d.outdated(StrictQuorums, peer)
+			if r.MaxSize != 0 && d.outdated(Quotas, peer) {
+				r.MaxSize = 0
+			}
 			if r.Type != "" && d.outdated(Types, peer) {
 				r.Type = ""
 			}
@@ -170,6 +182,19 @@ func (d Deps) tellFollowed(all map[string]record) {
 	d.Followed(keep)
 }
 
+func (d Deps) publishLimits(all map[string]record) {
+	if d.Limited == nil {
+		return
+	}
+	limits := map[string]int64{}
+	for name, r := range all {
+		if r.MaxSize != 0 {
+			limits[name] = r.MaxSize
+		}
+	}
+	d.Limited(limits)
+}
+
 // Handlers returns what answers the endpoints of this package.
 func (g *Registry) Handlers() map[string]peer.Handler {
 	handlers := g.Table.Handlers()
@@ -208,6 +233,9 @@ func (g *Registry) Check(bucket string, patch Patch) error {
 	}
 	if err == nil && patch.Strict != nil && p.Strict {
 		err = g.deps.require(StrictQuorums, "sloppy")
+	}
+	if err == nil && patch.MaxSize != nil && p.MaxSize != 0 {
+		err = g.deps.require(Quotas, "max_size")
 	}
 	if err == nil && patch.R != nil && quorum.NamesRegions(p.R) {
 		err = g.deps.require(Regions, "r")

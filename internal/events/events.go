@@ -28,6 +28,7 @@ const (
 	Change    Kind = "change"    // a change of the layout began or ended
 	Repair    Kind = "repair"    // a repair began or ended
 	Hints     Kind = "hints"     // this node delivered hints
+	Quota     Kind = "quota"     // a bucket reached its max_size
 	Backup    Kind = "backup"    // a client reported a complete backup
 	Recovered Kind = "recovered" // a sickness of this node ended
 	Warning   Kind = "warning"   // this node logged a warning

@@ -86,7 +86,7 @@ func (s *Service) WriteGroup(ctx context.Context, writes []Write, done func(i in
 	for i := range writes {
 		w := &writes[i]
 		p := s.plainOf(w.Target, w.NoType)
-		if p == nil || w.Change != "" || w.KeepTTL || w.Session != nil {
+		if p == nil || w.Change != "" || w.KeepTTL || w.Session != nil || s.overQuota(w) != nil {
 			done(i, Result{}, ErrAlone)
 			continue
 		}

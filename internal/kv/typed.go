@@ -23,7 +23,7 @@ func (t *typed) write(ctx context.Context, w Write) (Result, error) {
 		return Result{}, err
 	}
 	if w.IdempotencyKey != "" {
-		w.id = clientID(w.IdempotencyKey, []byte("change"), []byte(w.Bucket), []byte(w.Key), change.Encode())
+		w.id = w.changeID(change)
 	}
 	if w.Conditions.Given() {
 		if err := t.checkConditions(ctx, &w); err != nil {
@@ -56,6 +56,11 @@ func (t *typed) write(ctx context.Context, w Write) (Result, error) {
 		res.Live, res.Version = []vclock.Sibling{{Value: []byte("0"), ContentType: "application/json", Stamp: res.LastModified()}}, ""
 	}
 	return res, nil
+}
+
+// changeID names a change that has an Idempotency-Key.
+func (w *Write) changeID(change crdt.Change) vclock.WriteID {
+	return clientID(w.IdempotencyKey, []byte("change"), []byte(w.Bucket), []byte(w.Key), change.Encode())
 }
 
 // parseChange returns what the write asks of a key of the bucket's type.

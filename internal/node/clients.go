@@ -77,7 +77,7 @@ func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), n.gat
 
 func (n *Node) newKV() *kv.Service {
 	return kv.New(n.coordinator, kv.Options{
-		Registers: n.strong, Groups: n.coordinator, Now: n.now, Skew: n.skew, Size: n.coordinator.Size,
+		Registers: n.strong, Groups: n.coordinator, Now: n.now, Skew: n.skew, Size: n.coordinator.Size, Usage: n.usage,
 		MayGroup:       func() bool { return n.cluster.Able(cluster.CapGroups) },
 		OlderNodes:     func() bool { return !n.cluster.Able(cluster.CapPackedContexts) },
 		WithoutKeepTTL: func() []string { return n.outdated(cluster.CapKeepTTL) },

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/peer"
@@ -25,4 +26,23 @@ type trying struct{ client *peer.Client }
 // Call waits only briefly for a suspected peer.
 func (t trying) Call(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error) {
 	return t.client.Try(ctx, to, endpoint, body)
+}
+
+// livePeers lists the members of all live epochs that answer now, without this node.
+func (n *Node) livePeers() []ring.NodeID {
+	return slices.DeleteFunc(n.otherMembers(), func(id ring.NodeID) bool { return !n.cluster.Alive(id) })
+}
+
+// otherMembers lists the members of all live epochs, without this node.
+func (n *Node) otherMembers() (out []ring.NodeID) {
+	e := n.cluster.Epochs()
+	if e == nil {
+		return nil
+	}
+	for _, m := range e.Members() {
+		if m.ID != n.self() {
+			out = append(out, m.ID)
+		}
+	}
+	return out
 }

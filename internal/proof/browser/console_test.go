@@ -73,6 +73,9 @@ func bucketsAndKeys(b *tab) {
 	if got := b.text("td:last-child"); got != "sloppy|sloppy|sloppy|sloppy|strict" {
 		b.t.Errorf("quorums: %s", got)
 	}
+	if got := b.text("tr:last-child td:nth-child(3)"); got != "1" {
+		b.t.Errorf("keys of the bucket views: %s", got)
+	}
 	b.look("buckets")
 	b.open("buckets?bucket=orders&flat=true", "Buckets")
 	b.press("#next")

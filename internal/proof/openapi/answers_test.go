@@ -168,6 +168,9 @@ func useBuckets(c checker) {
 	c.want(202, "PUT /buckets/cache", `{"n":2}`)
 	c.want(200, "GET /buckets/cache", "")
 	c.want(200, "GET /buckets", "")
+	c.want(200, "PUT /buckets/b", `{"max_size":"20GiB"}`)
+	c.want(200, "GET /buckets?usage=true", "")
+	c.want(200, "GET /buckets/b?usage=true", "")
 	c.want(200, "DELETE /buckets/b?keep_properties=true&after=a", "")
 }
 
