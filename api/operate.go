@@ -60,10 +60,11 @@ func (a *api) operationPanicked(v any, o *operation) resultJSON {
 	return failed(p)
 }
 
-// operated notes an operation in the metrics and the audit log.
+// operated notes an operation in the metrics, the audit log and /cluster/top.
 func (a *api) operated(r *http.Request, o *operation, res resultJSON) {
 	a.counted(o.op, res)
 	a.auditOperation(r, *o, res.Status)
+	a.weighOperation(r, o, &res)
 }
 
 // targetOfOperation checks the client's right to an operation. It returns the key, and the parameters that apply to its bucket.

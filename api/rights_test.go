@@ -59,6 +59,7 @@ var admitted = map[string]string{
 	"GET /cluster/digest":                 readersOf,
 	"GET /cluster/repair":                 readersOf,
 	"GET /cluster/staleness":              readersOf,
+	"GET /cluster/top":                    adminsOfAll,
 	"POST /cluster/backup":                adminsOfAll,
 	"POST /cluster/repair":                adminsOfAll,
 	"GET /cluster/plan":                   readersOf,

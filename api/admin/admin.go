@@ -19,6 +19,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/internal/survey"
+	"github.com/dunlindb/dunlin/internal/top"
 	"github.com/dunlindb/dunlin/internal/vitals"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -93,6 +94,7 @@ type Deps struct {
 	Health     *health.Monitor // nil: disk and clock are taken for sound
 	Membership Membership
 	Peers      Peers
+	Top        *top.Recorder
 	Vitals     *vitals.Recorder
 	Survey     func(context.Context) survey.Result
 	Measured   func() staleness.Report // what this node has measured of its reads and writes
@@ -133,7 +135,7 @@ func New(d Deps) *API {
 func (a *API) Endpoints() map[string]peer.Handler {
 	return map[string]peer.Handler{
 		EndpointReport: a.serveReport, EndpointRepair: a.serveRepair, EndpointStaleness: a.serveStaleness,
-		EndpointHistory: a.serveHistory, EndpointEvents: a.serveEvents,
+		EndpointHistory: a.serveHistory, EndpointEvents: a.serveEvents, EndpointTop: a.serveTop,
 	}
 }
 

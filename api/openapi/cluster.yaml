@@ -55,6 +55,21 @@ paths:
               schema: {$ref: '#/components/schemas/EventList'}
         default: *error
 
+  /cluster/top:
+    get:
+      operationId: getTop
+      tags: [cluster]
+      summary: Show the heaviest buckets, keys and clients, and slow requests
+      parameters:
+        - {name: node, in: query, description: The name of a node. The default is all nodes., schema: {type: string}}
+      responses:
+        '200':
+          description: The load of the last minute
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Top'}
+        default: *error
+
   /cluster/ring:
     get:
       operationId: getRing
@@ -335,6 +350,50 @@ components:
         member: {type: string, description: The name of the member that the event concerns}
         text: {type: string, description: A sentence for people}
         count: {type: integer, description: How often the event happened. The time is that of the last repetition}
+
+    Top:
+      type: object
+      required: [nodes, missing, total, buckets, keys, clients, slow]
+      properties:
+        nodes: {type: array, items: *text, description: The nodes whose requests are counted}
+        missing: {type: array, items: {$ref: '#/components/schemas/TopMissing'}}
+        total: {$ref: '#/components/schemas/TopEntry'}
+        buckets: &heaviest {type: array, items: {$ref: '#/components/schemas/TopEntry'}, description: 'Up to 64, the heaviest first'}
+        keys: *heaviest
+        clients: *heaviest
+        slow: {type: array, items: {$ref: '#/components/schemas/SlowRequest'}, description: 'The last 100, the newest first'}
+    TopMissing:
+      type: object
+      required: [node, reason]
+      properties: {node: *text, reason: *text}
+    TopEntry:
+      type: object
+      required: [weight, requests, bytes_in, bytes_out, refused]
+      properties:
+        bucket: *text
+        key: *text
+        key_encoding: {$ref: '#/components/schemas/Encoding'}
+        client: &sender {type: string, description: 'A user, (operator), or an address without its port'}
+        weight: {type: integer, format: int64, description: '1 for a request, 16 for a page, and 1 more for each 16 KiB'}
+        requests: {type: integer, format: int64, description: With the lines of batches and the pages of streams}
+        bytes_in: {type: integer, format: int64}
+        bytes_out: {type: integer, format: int64}
+        refused: {type: integer, format: int64, description: Requests that got 503 overloaded or 507}
+    SlowRequest:
+      type: object
+      required: [time, node, method, route, status, took_ms, queued_ms]
+      properties:
+        time: *time
+        node: *text
+        method: *text
+        route: *text
+        bucket: *text
+        key: *text
+        key_encoding: {$ref: '#/components/schemas/Encoding'}
+        client: *sender
+        status: {type: integer, description: 499 if the client went away}
+        took_ms: {type: integer, format: int64}
+        queued_ms: {type: integer, format: int64, description: The part of took_ms that the request waited for admission}
 
     Ring:
       type: object
