@@ -12,6 +12,7 @@ import { login } from './pages/login.js';
 import { nodePage } from './pages/node.js';
 import { nodesPage } from './pages/nodes.js';
 import { stalenessPage } from './pages/staleness.js';
+import { topPage } from './pages/top.js';
 import { usersPage } from './pages/users.js';
 import { verdict } from './verdict.js';
 
@@ -26,6 +27,7 @@ const pages = [
   { path: 'node', title: 'Node', page: nodePage, under: '' },
   { path: 'buckets', title: 'Buckets', page: bucketsPage },
   { path: 'key', title: 'Key', page: keyPage },
+  { path: 'top', title: 'Top', page: topPage, ofCluster: true },
   { path: 'staleness', title: 'Staleness', page: stalenessPage, ofCluster: true },
   { path: 'changes', title: 'Changes', page: changesPage, ofCluster: true },
   { path: 'users', title: 'Users', page: usersPage, ofCluster: true },
