@@ -40,7 +40,7 @@ func TestTopCommand(t *testing.T) {
 		t.Helper()
 		var out strings.Builder
 		got := run(t.Context(), strings.Fields("top --url "+node.URL+" "+args), &streams{out: &out, err: &out})
-		if got != code || strings.ContainsAny(out.String(), "\x1b\u009b\u202e\xff") {
+		if got != code || strings.ContainsAny(out.String(), "\x1b\u009b\u202e\ufffd") {
 			t.Errorf("top %s: exit code %d, %q", args, got, &out)
 		}
 		for _, want := range wants {
