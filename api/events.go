@@ -85,6 +85,7 @@ func (a *api) sendPage(w *recorder, r *http.Request, f follower, page feed.Page,
 	}
 	doc := a.changesJSON(page, f.values)
 	doc.Reset = reset
+	defer a.weighPage(w, r, f.Bucket)
 	return sendEvent(w, "id: "+page.Cursor, documentOf(doc)) == nil, nil
 }
 

@@ -210,6 +210,7 @@ func (a *api) takeValue(w http.ResponseWriter, r *http.Request, wr *write) (p *w
 // readValue reads the body of a write, and refuses it if the right to the bucket was revoked meanwhile.
 func (a *api) readValue(w http.ResponseWriter, r *http.Request, bucket string) ([]byte, *web.Problem) {
 	body, p := a.readBody(recorderOf(w), r)
+	recorderOf(w).traffic.in = len(body)
 	if p != nil {
 		return nil, p
 	}

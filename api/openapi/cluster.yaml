@@ -346,7 +346,7 @@ components:
       required: [time, kind, text, count]
       properties:
         time: *time
-        kind: {type: string, description: 'started, down, up, change, repair, hints, backup, recovered, warning or error. Later releases may add kinds'}
+        kind: {type: string, description: 'started, down, up, change, repair, hints, quota, backup, recovered, warning or error. Later releases may add kinds'}
         member: {type: string, description: The name of the member that the event concerns}
         text: {type: string, description: A sentence for people}
         count: {type: integer, description: How often the event happened. The time is that of the last repetition}

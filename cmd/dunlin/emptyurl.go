@@ -33,7 +33,7 @@ func checkEmptyURL(call *kong.Context, notes io.Writer) error {
 func changesNothing(command any) bool {
 	switch c := command.(type) {
 	case *statusCmd, *kvGet, *kvLs, *kvWatch, *holderCmd, *exportCmd, *changesCmd, *bucketLs, *bucketShow, *backupSave,
-		*repairCmd, *stalenessCmd, *planCmd, *userLs, *monitoringCmd:
+		*repairCmd, *stalenessCmd, *topCmd, *planCmd, *userLs, *monitoringCmd:
 		return true
 	case *restoreCmd:
 		return c.DryRun

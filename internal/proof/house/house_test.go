@@ -47,6 +47,7 @@ var floors = map[string]int{
 	"internal/proof/grafana":    0, // in a module of its own
 	"internal/admission":        1,
 	"internal/bulk":             1, // knows the cluster through client only
+	"internal/top":              1,
 	"internal/stuck":            1, // knows the cluster through client only
 	"internal/backup":           3,
 	"internal/paxos":            1,

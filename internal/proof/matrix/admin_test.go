@@ -32,6 +32,7 @@ var adminRows = []row{
 		x.sameRecords(x.list("doomed"), nil)
 	}},
 	{"staleness", "", func(x *cell) { x.prints("always sees") }},
+	{"top", "", func(x *cell) { x.prints("requests of the last minute") }},
 	{"plan", "", func(x *cell) { x.prints("n4", "join", "n4") }},
 	{"repair", "", func(x *cell) { x.start("--partition", "1").reportsRepair() }},
 	{"monitoring", "", func(x *cell) {

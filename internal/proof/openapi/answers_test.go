@@ -204,6 +204,7 @@ func inspect(c checker, nodes *cluster) {
 	})
 	c.await("/cluster/history?node=n2", `"p99_ms"`)
 	c.await("/cluster/events?node=n2", `"started"`)
+	c.await("/cluster/top", `"measured"`)
 	c.await("/cluster/overview", `"vitals"`)
 	for _, path := range []string{"/cluster/ring", "/cluster/digest", "/livez", "/readyz?verbose=true", "/version", "/metrics", "/openapi.json", "/console/index.html"} {
 		c.want(200, "GET "+path, "")
