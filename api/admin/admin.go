@@ -20,6 +20,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/internal/survey"
 	"github.com/dunlindb/dunlin/internal/top"
+	"github.com/dunlindb/dunlin/internal/usage"
 	"github.com/dunlindb/dunlin/internal/vitals"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -94,7 +95,7 @@ type Deps struct {
 	Health     *health.Monitor // nil: disk and clock are taken for sound
 	Membership Membership
 	Peers      Peers
-	Top        *top.Recorder
+	Top        *top.Recorder // nil: the node reports no load
 	Vitals     *vitals.Recorder
 	Survey     func(context.Context) survey.Result
 	Measured   func() staleness.Report // what this node has measured of its reads and writes
@@ -107,6 +108,8 @@ type Deps struct {
 	Judge func(r *http.Request, least access.Right, bucket string) *web.Problem
 	// Credentials reports whether the node requires credentials. The warning is set if it does not, and no operator chose that.
 	Credentials func() (required bool, warning string)
+	// Usage returns what each of the distinct buckets holds. If Usage is nil, answers show no usage.
+	Usage func(ctx context.Context, buckets []string) []usage.Figure
 
 	R, W           string // the node's defaults
 	DefaultTimeout time.Duration

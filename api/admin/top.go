@@ -65,7 +65,7 @@ func (a *API) gatherTop(members []Member) client.Top {
 func (a *API) askTop(ctx context.Context, m Member) (part client.Top, failure string) {
 	switch {
 	case m.ID == a.deps.Self:
-		return a.deps.Top.Report(), ""
+		return a.ownTop(), ""
 	case !m.Alive:
 		return part, "it is down"
 	}
@@ -85,5 +85,12 @@ func (a *API) askTop(ctx context.Context, m Member) (part client.Top, failure st
 }
 
 func (a *API) serveTop(context.Context, ring.NodeID, []byte) ([]byte, error) {
-	return web.EncodeJSON(a.deps.Top.Report()), nil
+	return web.EncodeJSON(a.ownTop()), nil
+}
+
+func (a *API) ownTop() client.Top {
+	if a.deps.Top == nil {
+		return client.Top{}
+	}
+	return a.deps.Top.Report()
 }

@@ -1,18 +1,13 @@
 package admin
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/config"
-	"github.com/dunlindb/dunlin/internal/usage"
 )
-
-// CountUsage returns what each of the distinct buckets holds.
-type CountUsage func(ctx context.Context, buckets []string) []usage.Figure
 
 type usageJSON struct {
 	Keys     int64 `json:"keys"`
@@ -22,8 +17,8 @@ type usageJSON struct {
 }
 
 // addUsage gives each bucket its usage, if the request asks for that.
-func (a *API) addUsage(r *http.Request, q web.Query, count CountUsage, buckets []propertiesJSON) *web.Problem {
-	if wanted, p := q.Boolean("usage", false); p != nil || !wanted {
+func (a *API) addUsage(r *http.Request, q web.Query, buckets []propertiesJSON) *web.Problem {
+	if wanted, p := q.Boolean("usage", false); p != nil || !wanted || a.deps.Usage == nil {
 		return p
 	}
 	names := make([]string, len(buckets))
@@ -32,7 +27,7 @@ func (a *API) addUsage(r *http.Request, q web.Query, count CountUsage, buckets [
 	}
 	ctx, cancel := a.deps.Timeouts.Working(r.Context(), a.deps.DefaultTimeout)
 	defer cancel()
-	for i, f := range count(ctx, names) {
+	for i, f := range a.deps.Usage(ctx, names) {
 		keys, bytes := f.Estimate()
 		limit := a.deps.Buckets.Get(names[i]).MaxSize
 		buckets[i].Usage = &usageJSON{Keys: keys, Bytes: bytes, Complete: f.Complete(), Full: limit > 0 && bytes >= limit}
