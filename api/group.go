@@ -111,13 +111,14 @@ func (g *gatherer) run(lines []*groupLine, do func([]*groupLine)) {
 // inTurn does a group in a turn of its first line's bucket.
 func (g *gatherer) inTurn(lines []*groupLine, do func([]*groupLine)) {
 	a, work := g.api, bulkWork(lines[0].bucket, 1+len(lines)/linesPerSlot)
-	if err := a.awaitTurn(g.r.Context(), work, maxBulkWait); err != nil {
+	turn, err := a.awaitTurn(g.r.Context(), work, maxBulkWait)
+	if err != nil {
 		for _, l := range lines {
 			g.finish(l, failed(a.waitFailure(work.Bucket, l.op != "get", err)))
 		}
 		return
 	}
-	defer a.turns.End(work)
+	defer turn.End()
 	do(lines)
 }
 

@@ -19,6 +19,9 @@ const (
 	maxPageCost   = 32
 )
 
+// timeForWork is what the wait for a turn leaves of a long timeout. A write that times out at work has an unknown outcome.
+const timeForWork = 500 * time.Millisecond
+
 // workOn describes a read or write of one key that needs so many bytes of memory.
 func (a *api) workOn(t kv.Target, level quorum.Resolved, memory int) admission.Work {
 	w := admission.Work{Lane: admission.Lane{Bucket: t.Bucket, Bulk: memory >= memoryPerCost}, Cost: 1 + memory/memoryPerCost}
@@ -40,17 +43,18 @@ func listingWork(l kv.Listing) admission.Work {
 // inTurn calls do when the work of a single request has its turn. Bulk work without a timeout waits as it does for memory. Any other
 // wait is part of the timeout.
 func (a *api) inTurn(w *recorder, r *http.Request, work admission.Work, do func() *web.Problem) *web.Problem {
-	if a.turns.TryBegin(work) {
-		defer a.turns.End(work)
+	if turn, ok := a.turns.TryBegin(work); ok {
+		defer turn.End()
 		return do()
 	}
 	limit, counts := maxBulkWait, w.admitted && (!work.Bulk || r.URL.Query().Has("timeout"))
 	if counts {
 		before, _ := web.Waited(w.memory.working(r))
-		limit = a.timeoutOf(r)*9/10 - before
+		timeout := a.timeoutOf(r)
+		limit = timeout - min(timeout/4, timeForWork) - before
 	}
 	began := time.Now()
-	err := a.awaitTurn(r.Context(), work, limit)
+	turn, err := a.awaitTurn(r.Context(), work, limit)
 	waited := time.Since(began)
 	if w.queued += waited; counts {
 		w.memory.waited += waited
@@ -58,7 +62,7 @@ func (a *api) inTurn(w *recorder, r *http.Request, work admission.Work, do func(
 	if err != nil {
 		return a.waitFailure(work.Bucket, writes(r.Method), err)
 	}
-	defer a.turns.End(work)
+	defer turn.End()
 	if !w.sender.anonymous { // the token may have been revoked meanwhile
 		if p := a.permit(w.route, w, r); p != nil {
 			return p
@@ -69,21 +73,23 @@ func (a *api) inTurn(w *recorder, r *http.Request, work admission.Work, do func(
 
 // operateInTurn is inTurn for one operation of a batch or a drop. The operation has its whole timeout after the wait.
 func (a *api) operateInTurn(r *http.Request, o *operation, work admission.Work, do func() (shown, *web.Problem)) (shown, *web.Problem) {
-	if work.Bulk = true; a.turns.TryBegin(work) {
-		defer a.turns.End(work)
+	work.Bulk = true
+	if turn, ok := a.turns.TryBegin(work); ok {
+		defer turn.End()
 		return do()
 	}
-	if err := a.awaitTurn(r.Context(), work, maxBulkWait); err != nil {
+	turn, err := a.awaitTurn(r.Context(), work, maxBulkWait)
+	if err != nil {
 		return shown{}, a.waitFailure(work.Bucket, o.op != "get", err)
 	}
-	defer a.turns.End(work)
+	defer turn.End()
 	if p := a.judge(r, o.needs(), o.bucket); p != nil { // the token may have been revoked meanwhile
 		return shown{}, p.NothingStored()
 	}
 	return do()
 }
 
-func (a *api) awaitTurn(client context.Context, work admission.Work, limit time.Duration) error {
+func (a *api) awaitTurn(client context.Context, work admission.Work, limit time.Duration) (admission.Turn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	return a.turns.Begin(ctx, work, admission.Client{Closed: client.Done(), Grace: a.opt.GoneGrace})

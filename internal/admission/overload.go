@@ -7,7 +7,7 @@ const (
 	window = 100 * time.Millisecond
 	// badWindows in a row mean overload. One program that is killed spoils at most two.
 	badWindows = 3
-	// lossShare makes a window bad: one loss for so many arrivals.
+	// lossShare makes a window bad: one of so many requests is lost, and one of so many seconds of waiting is in vain.
 	lossShare = 10
 	// overloadFor is how long an overload lasts before the line tries the order of arrival again.
 	overloadFor = 30 * time.Second
@@ -29,9 +29,11 @@ type overload struct {
 	patience time.Duration // how long clients have lately waited before they left; 0: none has left
 	refusals int           // that may come at once
 
-	began         time.Time // of the window
-	arrived, lost int       // in the window
-	bad           int       // windows in a row
+	began         time.Time     // of the window
+	arrived, lost int           // in the window
+	wasted        time.Duration // the waits of the lost requests
+	progressed    bool          // some work of the lane has ended in the window
+	bad           int           // windows in a row
 }
 
 func (o *overload) active(now time.Time) bool { return now.Before(o.until) }
@@ -56,27 +58,33 @@ func (o *overload) shedNow(now time.Time) bool {
 
 func (o *overload) admit() { o.refusals = min(o.refusals+refusalsPerTurn, maxRefusals) }
 
+func (o *overload) lose(wait time.Duration) { o.lost, o.wasted = o.lost+1, o.wasted+wait }
+
 // leave counts a client that has left after a wait.
 func (o *overload) leave(wait time.Duration) {
 	if wait < minPatience {
 		return
 	}
-	if o.lost++; o.patience == 0 {
+	if o.lose(wait); o.patience == 0 {
 		o.patience = wait
 	}
 	o.patience += (wait - o.patience) / 16
 }
 
-// arrive counts a new request.
-func (o *overload) arrive(now time.Time) {
+// arrive counts a new request at a line of so many waiters.
+func (o *overload) arrive(now time.Time, waiters int) {
 	if o.arrived++; now.Sub(o.began) < window {
 		return
 	}
-	if o.bad++; o.lost*lossShare < o.arrived || o.active(now) {
+	waited := time.Duration(waiters) * now.Sub(o.began)
+	switch {
+	case o.lost*lossShare < o.arrived || o.wasted*lossShare < waited || o.active(now):
 		o.bad = 0
+	case o.progressed: // during a stall, no other order would help
+		o.bad++
 	}
 	if o.bad >= badWindows {
 		o.until, o.refusals = now.Add(overloadFor), maxRefusals
 	}
-	o.began, o.arrived, o.lost = now, 0, 0
+	o.began, o.arrived, o.lost, o.wasted, o.progressed = now, 0, 0, 0, false
 }

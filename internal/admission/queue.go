@@ -18,7 +18,7 @@ var (
 // Lane names the requests that wait together.
 type Lane struct {
 	Bucket string
-	Bulk   bool // the requests are large, or parts of a long job; they never get ErrShed
+	Bulk   bool // the requests are large, or parts of a long job; they keep their order, and never get ErrShed
 }
 
 // Client is the sender of a request that waits. The zero value never leaves.
@@ -97,6 +97,14 @@ func (q *queue) tryTake(lane Lane, weight int) bool {
 	return true
 }
 
+// finish is release for work that has ended.
+func (q *queue) finish(lane Lane, weight int) {
+	if l := q.lines[lane]; l != nil {
+		l.overload.progressed = true
+	}
+	q.release(lane, weight)
+}
+
 func (q *queue) release(lane Lane, weight int) {
 	if q.used -= weight; q.usedBy[lane] == weight {
 		delete(q.usedBy, lane)
@@ -116,7 +124,8 @@ func (q *queue) join(lane Lane, weight int) *waiter {
 	w := &waiter{lane: lane, weight: weight, came: now, admitted: make(chan struct{})}
 	w.place = l.waiters.PushBack(w)
 	q.waiting++
-	if l.overload.arrive(now); !lane.Bulk {
+	if !lane.Bulk {
+		l.overload.arrive(now, l.waiters.Len())
 		w.shedAfter = l.overload.shedAfter(now)
 	}
 	return w
@@ -150,7 +159,7 @@ func (q *queue) wait(ctx context.Context, w *waiter, c Client) error {
 		return nil // admitted meanwhile
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		q.lines[w.lane].overload.lost++
+		q.lines[w.lane].overload.lose(time.Since(w.came))
 	}
 	q.remove(w, time.Now())
 	return err
@@ -212,7 +221,7 @@ func (l *line) next(now time.Time) *waiter {
 // overflow counts a request for which the line has no room. If the line moves fast, that is no reason to change its order.
 func (l *line) overflow(now time.Time) {
 	if oldest := l.waiters.Front(); oldest != nil && now.Sub(oldest.Value.(*waiter).came) > longWait {
-		l.overload.lost++
+		l.overload.lose(now.Sub(oldest.Value.(*waiter).came))
 	}
-	l.overload.arrive(now)
+	l.overload.arrive(now, l.waiters.Len())
 }

@@ -50,7 +50,9 @@ func (s *Slots) takeOrJoin(lane Lane) (*waiter, error) {
 	case l == nil && !Fits(0, s.waiting, MaxWaiting):
 		return nil, ErrFull
 	case l != nil && !Fits(l.waiters.Len(), s.waiting, MaxWaiting):
-		l.overflow(time.Now())
+		if !lane.Bulk {
+			l.overflow(time.Now())
+		}
 		return nil, ErrFull
 	}
 	return s.join(lane, 1), nil
@@ -60,7 +62,7 @@ func (s *Slots) takeOrJoin(lane Lane) (*waiter, error) {
 func (s *Slots) Leave(lane Lane) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.release(lane, 1)
+	s.finish(lane, 1)
 }
 
 // TrySpare takes a further slot for a request that can do without. It never takes from the reserve. LeaveSpare returns the slot.

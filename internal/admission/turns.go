@@ -48,19 +48,23 @@ func (t *Turns) fits(own int) bool {
 	return t.used < width || own*lanes < width && unit*lanes < width
 }
 
-// TryBegin gives the work its turn if that is possible without waiting. Work that has begun ends once.
-func (t *Turns) TryBegin(w Work) bool {
+// TryBegin gives the work its turn if that is possible without waiting.
+func (t *Turns) TryBegin(w Work) (Turn, bool) {
 	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.tryTake(w.Lane, w.weight())
+	ok := t.tryTake(w.Lane, w.weight())
+	t.mu.Unlock()
+	if !ok {
+		return Turn{}, false
+	}
+	return t.newTurn(w), true
 }
 
 // Begin waits for the turn of the work. It fails with ErrShed, ErrGone or the context's error. The caller bounds the number of waiters.
-func (t *Turns) Begin(ctx context.Context, w Work, c Client) error {
+func (t *Turns) Begin(ctx context.Context, w Work, c Client) (Turn, error) {
 	t.mu.Lock()
 	if t.tryTake(w.Lane, w.weight()) {
 		t.mu.Unlock()
-		return nil
+		return t.newTurn(w), nil
 	}
 	waiter := t.join(w.Lane, w.weight())
 	if t.needed = waiter.came; t.probed.IsZero() {
@@ -68,15 +72,41 @@ func (t *Turns) Begin(ctx context.Context, w Work, c Client) error {
 		t.setTimer(waiter.came)
 	}
 	t.mu.Unlock()
-	return t.wait(ctx, waiter, c)
+	if err := t.wait(ctx, waiter, c); err != nil {
+		return Turn{}, err
+	}
+	return t.newTurn(w), nil
 }
 
-// End ends the turn of the work.
-func (t *Turns) End(w Work) {
+// Turn is work that has begun. The caller ends it once.
+type Turn struct {
+	turns *Turns
+	work  Work
+	stuck *time.Timer // frees the weight early; nil: the work may take long
+}
+
+func (t *Turns) newTurn(w Work) Turn {
+	turn := Turn{turns: t, work: w}
+	if w.Cost == 1 && !w.Far {
+		turn.stuck = time.AfterFunc(stuckAfter, func() {
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			t.release(w.Lane, w.weight())
+		})
+	}
+	return turn
+}
+
+// End ends the turn.
+func (turn Turn) End() {
+	t, w := turn.turns, turn.work
+	held := turn.stuck == nil || turn.stuck.Stop()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.width.finished += w.Cost * unit
-	t.release(w.Lane, w.weight())
+	if held {
+		t.finish(w.Lane, w.weight())
+	}
 }
 
 func (t *Turns) setTimer(now time.Time) {

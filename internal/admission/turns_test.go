@@ -70,12 +70,16 @@ func (m *model) do(l *load) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	if m.Sheds(l.Lane) || m.Begin(ctx, l.Work, Client{closed, time.Second}) != nil {
+	turn, err := Turn{}, ErrShed
+	if !m.Sheds(l.Lane) {
+		turn, err = m.Begin(ctx, l.Work, Client{closed, time.Second})
+	}
+	if err != nil {
 		l.refused.Add(1)
 		return
 	}
 	time.Sleep(m.compute(l.Cost) + l.latency)
-	if m.End(l.Work); time.Since(began) < time.Second {
+	if turn.End(); time.Since(began) < time.Second {
 		l.timely.Add(1)
 	} else {
 		l.slow.Add(1)
@@ -191,6 +195,60 @@ func TestClientsThatAskAgainAtOnceCannotSpin(t *testing.T) {
 		m.loop(eager, 10, 10)
 		if m.clients.Wait(); eager.refused.Load() == 0 || eager.refused.Load() > 10*5*capacity {
 			t.Errorf("%d refusals", eager.refused.Load())
+		}
+	})
+}
+
+func TestStuckRequestsDoNotBlockTheirLane(t *testing.T) {
+	simulate(t, func(t *testing.T, m *model) {
+		m.crowded.Store(true)
+		stuck, sound := small(quiet), small(quiet)
+		stuck.latency = 5 * time.Second
+		m.offer(stuck, 20, 20)
+		m.offer(sound, 100, 20)
+		m.clients.Wait()
+		sound.wantAllTimely(t)
+	})
+}
+
+func TestAFewImpatientClientsAreNoOverload(t *testing.T) {
+	simulate(t, func(t *testing.T, m *model) {
+		many, impatient := small(hog), small(hog)
+		impatient.deadline = 100 * time.Millisecond
+		m.loop(many, capacity, 10)
+		m.offer(impatient, capacity/5, 10)
+		if m.clients.Wait(); many.refused.Load() > 0 {
+			t.Errorf("%d patient requests were refused", many.refused.Load())
+		}
+	})
+}
+
+func TestAStallIsNoOverload(t *testing.T) {
+	simulate(t, func(t *testing.T, m *model) {
+		during, burst := small(hog), small(hog)
+		during.deadline = time.Second
+		m.offer(during, capacity/2, 4)
+		time.Sleep(time.Second)
+		m.compute(3 * capacity)
+		m.clients.Wait()
+		if m.loop(burst, capacity, 5); during.slow.Load() == 0 {
+			t.Error("the stall delayed no request")
+		}
+		if m.clients.Wait(); burst.refused.Load() > 0 {
+			t.Errorf("%d requests were refused after the stall", burst.refused.Load())
+		}
+	})
+}
+
+func TestBulkWorkKeepsItsOrder(t *testing.T) {
+	simulate(t, func(t *testing.T, m *model) {
+		page := Work{Lane: Lane{"hog", true}, Cost: 4}
+		m.offer(&load{Work: page, deadline: time.Second}, capacity/2, 20)
+		for range 10 {
+			began := time.Now()
+			if m.do(&load{Work: page}); time.Since(began) > 2*time.Second {
+				t.Errorf("a patient request took %s", time.Since(began))
+			}
 		}
 	})
 }
