@@ -23,6 +23,9 @@ func (w Work) weight() int {
 	return w.Cost * unit
 }
 
+// quick reports whether the work ends within about the horizon, unless it is stuck.
+func (w Work) quick() bool { return w.Cost == 1 && !w.Far }
+
 // Turns bounds the work that a node has begun. It is safe for concurrent use.
 type Turns struct {
 	queue
@@ -30,6 +33,7 @@ type Turns struct {
 	yield func()
 
 	width  width
+	young  young
 	probed time.Time // when the timer was set; zero: it does not run
 	needed time.Time // when the node last needed more than the resting width
 }
@@ -51,9 +55,8 @@ func (t *Turns) fits(own int) bool {
 // TryBegin gives the work its turn if that is possible without waiting.
 func (t *Turns) TryBegin(w Work) (Turn, bool) {
 	t.mu.Lock()
-	ok := t.tryTake(w.Lane, w.weight())
-	t.mu.Unlock()
-	if !ok {
+	defer t.mu.Unlock()
+	if !t.tryTake(w.Lane, w.weight()) {
 		return Turn{}, false
 	}
 	return t.newTurn(w), true
@@ -63,7 +66,7 @@ func (t *Turns) TryBegin(w Work) (Turn, bool) {
 func (t *Turns) Begin(ctx context.Context, w Work, c Client) (Turn, error) {
 	t.mu.Lock()
 	if t.tryTake(w.Lane, w.weight()) {
-		t.mu.Unlock()
+		defer t.mu.Unlock()
 		return t.newTurn(w), nil
 	}
 	waiter := t.join(w.Lane, w.weight())
@@ -75,36 +78,33 @@ func (t *Turns) Begin(ctx context.Context, w Work, c Client) (Turn, error) {
 	if err := t.wait(ctx, waiter, c); err != nil {
 		return Turn{}, err
 	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	return t.newTurn(w), nil
 }
 
 // Turn is work that has begun. The caller ends it once.
 type Turn struct {
-	turns *Turns
-	work  Work
-	stuck *time.Timer // frees the weight early; nil: the work may take long
+	turns  *Turns
+	work   Work
+	period int // in which the work began
 }
 
+// newTurn needs mu.
 func (t *Turns) newTurn(w Work) Turn {
-	turn := Turn{turns: t, work: w}
-	if w.Cost == 1 && !w.Far {
-		turn.stuck = time.AfterFunc(stuckAfter, func() {
-			t.mu.Lock()
-			defer t.mu.Unlock()
-			t.release(w.Lane, w.weight())
-		})
+	if w.quick() {
+		t.young.add(w.Lane)
 	}
-	return turn
+	return Turn{t, w, t.young.period}
 }
 
 // End ends the turn.
 func (turn Turn) End() {
 	t, w := turn.turns, turn.work
-	held := turn.stuck == nil || turn.stuck.Stop()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.width.finished += w.Cost * unit
-	if held {
+	if !w.quick() || t.young.remove(w.Lane, turn.period) {
 		t.finish(w.Lane, w.weight())
 	}
 }
@@ -120,6 +120,9 @@ func (t *Turns) probe() {
 	defer t.mu.Unlock()
 	now := time.Now()
 	t.width.adapt(now.Sub(t.probed), t.waiting > 0)
+	for lane, stuck := range t.young.expire(now) {
+		t.release(lane, stuck*unit)
+	}
 	if t.waiting > 0 || t.used > restingWidth {
 		t.needed = now
 	}

@@ -11,8 +11,6 @@ const (
 	leastWidth = 32 * unit
 	// horizon is how long begun work takes on a busy node.
 	horizon = 250 * time.Millisecond
-	// stuckAfter is how long a small request counts against the width. A slower one waits for a peer or a key, and is no load.
-	stuckAfter = 2 * horizon
 	// probeEvery is the period of the timer. It divides no usual period of a container's quota.
 	probeEvery = 7 * time.Millisecond
 	// timerSlack is how late a timer may be on an idle machine.
