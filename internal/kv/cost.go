@@ -1,8 +1,9 @@
 package kv
 
 import (
-	"hash/maphash"
 	"sync/atomic"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/dunlindb/dunlin/internal/crdt"
 )
@@ -46,13 +47,12 @@ func (s *Service) sizeOf(t Target, disk bool) int {
 	return int(s.guesses.of(t.Bucket).Load())
 }
 
-// guesses has, by the hash of a bucket, the size of the largest result that was read lately.
-type guesses [256]atomic.Int64
-
-var guessSeed = maphash.MakeSeed()
+// guesses has, by the hash of a bucket, the size of the largest result that was read lately. Buckets that collide share a guess.
+// The hash has no seed, so that a node behaves alike after each start.
+type guesses [4096]atomic.Int64
 
 func (g *guesses) of(bucket string) *atomic.Int64 {
-	return &g[maphash.String(guessSeed, bucket)%uint64(len(g))]
+	return &g[xxhash.Sum64String(bucket)%uint64(len(g))]
 }
 
 // observe raises a guess at once, and lowers it slowly.
