@@ -83,7 +83,7 @@ const maxAhead = 4 << 10
 // enter waits until the request is admitted. The caller ends the request's turn by a.leave. The timeout of the request
 // includes the wait. After three quarters of the timeout the request is refused, since too little time would be left for the work.
 func (a *api) enter(w *recorder, r *http.Request) (*http.Request, *web.Problem) {
-	w.lane, r = laneOf(w, r)
+	w.lane, r = a.laneOf(w, r)
 	w.memory.SetOwner(w.lane.Bucket)
 	if isSmall(r) && (a.turns.Sheds(w.lane) || a.admission.Sheds(w.lane)) {
 		return r, a.waitFailure(w.lane.Bucket, writes(r.Method), admission.ErrShed)

@@ -102,8 +102,8 @@ func (a *api) reserveMore(r *http.Request, o *operation, n int) *web.Problem {
 	wait := (*budget.Claim).Wait
 	if s := o.step; s != nil {
 		if s.slot { // the client decides how long the earlier lines take
-			a.admission.LeaveSpare()
-			defer func() { s.slot = a.admission.TrySpare() }()
+			a.admission.Leave(s.pipeline.lane)
+			defer func() { s.slot = a.admission.TryEnter(s.pipeline.lane) }()
 		}
 		s.pipeline.awaitPlace(s, 1)
 		wait = (*budget.Claim).Extend

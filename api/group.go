@@ -63,7 +63,7 @@ func (g *gatherer) add(o *operation) bool {
 		group = &g.gets
 	}
 	if len(*group)%linesPerSlot == 0 {
-		if o.step.slot = g.api.admission.TrySpare(); !o.step.slot {
+		if o.step.slot = g.api.admission.TryEnter(g.under.lane); !o.step.slot {
 			return false
 		}
 	}
@@ -145,10 +145,10 @@ func (g *gatherer) alone(l *groupLine, spent time.Duration) {
 // meanwhile. If no slot is free afterwards, the line goes on without one, like most lines of its group.
 func (g *gatherer) awaitFront(l *groupLine) {
 	if l.step.slot {
-		g.api.admission.LeaveSpare()
+		g.api.admission.Leave(g.under.lane)
 	}
 	g.under.awaitFront(l.step)
-	l.step.slot = l.step.slot && g.api.admission.TrySpare()
+	l.step.slot = l.step.slot && g.api.admission.TryEnter(g.under.lane)
 }
 
 func (g *gatherer) readGroup(lines []*groupLine) {

@@ -13,10 +13,10 @@ import (
 
 // laneOf returns the lane in which a request waits for its slot. Requests that are not about a bucket's keys share one lane. The caller
 // goes on with the returned request.
-func laneOf(w *recorder, r *http.Request) (admission.Lane, *http.Request) {
+func (a *api) laneOf(w *recorder, r *http.Request) (admission.Lane, *http.Request) {
 	switch path := w.route.path; {
 	case path == "/batch":
-		return batchLane(w, r)
+		return a.batchLane(w, r)
 	case isForKeys(path) || w.route.streams:
 		if bucket, p := web.BucketOf(r); p == nil {
 			return admission.Lane{Bucket: bucket}, r
@@ -33,13 +33,18 @@ func isSmall(r *http.Request) bool {
 var bucketMember = regexp.MustCompile(`"bucket"\s*:\s*"([\w.-]{1,128})"`)
 
 // batchLane looks for a bucket in the first bytes of a batch. A client that streams its lines, or waits for 100 Continue, may expect an
-// error before it sends anything, so its body stays unread.
-func batchLane(w *recorder, r *http.Request) (admission.Lane, *http.Request) {
+// error before it sends anything, so its body stays unread while slots are free.
+func (a *api) batchLane(w *recorder, r *http.Request) (admission.Lane, *http.Request) {
 	lane := admission.Lane{Bulk: true}
-	if r.ContentLength <= 0 || r.Header.Get("Expect") != "" {
+	streams := r.ContentLength < 0 || r.Header.Get("Expect") != ""
+	if r.ContentLength == 0 || streams && a.admission.Working() < a.admission.Limit() {
 		return lane, r
 	}
-	head := make([]byte, min(r.ContentLength, maxAhead))
+	size := int64(maxAhead)
+	if r.ContentLength > 0 {
+		size = min(size, r.ContentLength)
+	}
+	head := make([]byte, size)
 	n, _ := r.Body.Read(head) // the batch meets the error again
 	if m := bucketMember.FindSubmatch(head[:n]); m != nil && w.sender.must(access.Read, string(m[1])) == nil {
 		lane.Bucket = string(m[1])

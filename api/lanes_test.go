@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http/httptest"
 	"strings"
@@ -32,6 +33,39 @@ func TestStalledUploadsLeaveSlotsToOtherBuckets(t *testing.T) {
 			res := w.want(200, "POST", "/batch", `{"op":"get","bucket":"quiet","key":"k"}`).Body.String()
 			if took := time.Since(began); w.flight() != 16 || took > groupLinger || !strings.Contains(res, `"status":200`) {
 				t.Errorf("%s: %d slots are held, and the neighbour took %s: %s", c.path, w.flight(), took, res)
+			}
+		})
+	}
+}
+
+func TestStalledBatchesDoNotSlowTheBatchOfAnotherBucket(t *testing.T) {
+	for _, chunked := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, Options{MaxInFlight: 256})
+			send := func(body io.Reader, length int) string {
+				r, res := httptest.NewRequest("POST", "/batch", body), httptest.NewRecorder()
+				if r.ContentLength = int64(length); chunked {
+					r.ContentLength = -1
+				}
+				w.handler.ServeHTTP(res, r)
+				return res.Body.String()
+			}
+			stalled, sender := io.Pipe()
+			defer sender.Close()
+			for range 400 {
+				go send(io.MultiReader(strings.NewReader(`{"bucket":"hog",`), stalled), 2*maxAhead)
+				synctest.Wait()
+			}
+			const lines, each = 8, 100 * time.Millisecond
+			w.kv.block = func(context.Context) { time.Sleep(each) }
+			body := ""
+			for i := range lines {
+				body += fmt.Sprintf(`{"op":"get","bucket":"quiet","key":"k%d"}`+"\n", i)
+			}
+			began := time.Now()
+			res := send(strings.NewReader(body), len(body))
+			if took := time.Since(began); took > 2*each || strings.Count(res, "\n") != lines || strings.Contains(res, "overloaded") {
+				t.Errorf("chunked %t: the neighbour took %s: %s", chunked, took, res)
 			}
 		})
 	}

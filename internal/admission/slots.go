@@ -65,25 +65,6 @@ func (s *Slots) Leave(lane Lane) {
 	s.finish(lane, 1)
 }
 
-// TrySpare takes a further slot for a request that can do without. It never takes from the reserve. LeaveSpare returns the slot.
-func (s *Slots) TrySpare() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.used >= s.limit {
-		return false
-	}
-	s.used++
-	return true
-}
-
-// LeaveSpare returns a slot of TrySpare.
-func (s *Slots) LeaveSpare() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.used--
-	s.dispatch()
-}
-
 // Working is how many slots are in use now.
 func (s *Slots) Working() int {
 	s.mu.Lock()

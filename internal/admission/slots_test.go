@@ -21,7 +21,7 @@ func takeAll(s *Slots, lane Lane) (n int) {
 func TestEachFurtherLaneGetsHalfOfTheReserve(t *testing.T) {
 	s := NewSlots(1024)
 	got := []int{takeAll(s, hog), takeAll(s, quiet), takeAll(s, Lane{}), takeAll(s, hog)}
-	if !slices.Equal(got, []int{1024, 128, 64, 0}) || s.TrySpare() {
+	if !slices.Equal(got, []int{1024, 128, 64, 0}) {
 		t.Errorf("slots by lane: %v; %d in all", got, s.Working())
 	}
 }
@@ -29,7 +29,7 @@ func TestEachFurtherLaneGetsHalfOfTheReserve(t *testing.T) {
 func TestLanesTakeTurnsAndKeepTheirOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewSlots(1)
-		s.TrySpare()
+		s.TryEnter(Lane{})
 		var order []int
 		for i, lane := range []Lane{hog, hog, hog, hog, quiet, quiet} {
 			go func() {
@@ -40,7 +40,7 @@ func TestLanesTakeTurnsAndKeepTheirOrder(t *testing.T) {
 			}()
 			time.Sleep(time.Millisecond)
 		}
-		s.LeaveSpare()
+		s.Leave(Lane{})
 		time.Sleep(time.Second)
 		if s.Working() != 0 || !slices.Equal(order, []int{0, 4, 1, 5, 2, 3}) {
 			t.Errorf("order %v; %d slots in use", order, s.Working())
