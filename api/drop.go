@@ -119,9 +119,16 @@ func (a *api) deleteListed(r *http.Request, l kv.Listing, q web.Query) (doc drop
 
 // dropPage lists one page of keys and deletes them.
 func (a *api) dropPage(r *http.Request, l kv.Listing, q web.Query) (kv.Page, *web.Problem) {
+	turn, err := a.awaitTurn(r.Context(), listingWork(l), maxBulkWait)
+	if err != nil {
+		return kv.Page{}, a.waitFailure(l.Bucket, true, err)
+	}
 	ctx, cancel := a.timeouts.Working(r.Context(), l.Timeout)
 	defer cancel()
-	page, err := a.deps.KV.List(ctx, l)
+	page, err := func() (kv.Page, error) {
+		defer turn.End() // each delete takes its own turn
+		return a.deps.KV.List(ctx, l)
+	}()
 	if err != nil {
 		return page, a.listFailure(l, err).NothingStored()
 	}

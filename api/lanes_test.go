@@ -71,6 +71,22 @@ func TestStalledBatchesDoNotSlowTheBatchOfAnotherBucket(t *testing.T) {
 	}
 }
 
+func TestTheListingsOfDropsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, Options{})
+		var begun atomic.Int64
+		w.kv.block = func(context.Context) { begun.Add(1); time.Sleep(time.Millisecond) }
+		var clients sync.WaitGroup
+		for range 50 {
+			clients.Go(func() { w.want(200, "DELETE", "/buckets/hog?keep_properties=true", "") })
+		}
+		if synctest.Wait(); begun.Load() != 2 {
+			t.Errorf("%d listings have begun at once", begun.Load())
+		}
+		clients.Wait()
+	})
+}
+
 func TestAFloodIsRefusedWithItsBucket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Options{MaxInFlight: 4}) // 100 requests a second
