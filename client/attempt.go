@@ -35,6 +35,7 @@ func (silenceError) Temporary() bool { return true }
 type limits struct {
 	first time.Duration // until the first byte of the answer
 	pause time.Duration // between later bytes
+	whole time.Duration // for all of the attempt; 0: no limit
 	// lastChance says that the deadline of the call has shortened first, so that a miss is not the node's fault.
 	lastChance bool
 }
@@ -63,8 +64,8 @@ func (t *attempt) run(ctx context.Context, send func(context.Context) (*answer, 
 	t.cancel = cancel
 	t.overdue = time.AfterFunc(t.limits.first, t.expire)
 	defer t.overdue.Stop()
-	if t.r.patience > 0 {
-		defer time.AfterFunc(t.r.patience, func() { t.abandon(fmt.Errorf("%w (%s)", errLate, t.r.patience)) }).Stop()
+	if t.limits.whole > 0 {
+		defer time.AfterFunc(t.limits.whole, func() { t.abandon(fmt.Errorf("%w (%s)", errLate, t.limits.whole)) }).Stop()
 	}
 	if len(t.nodes.all) > 1 {
 		defer time.AfterFunc(t.quiet(), func() { t.watchNode(own) }).Stop()

@@ -156,7 +156,11 @@ func (k *call) blame(t *attempt, err error) (addsLoad bool) {
 		k.c.nodes.failed(t.node, p.nodeHealth(), p.RetryAfter)
 		return true
 	}
-	k.c.nodes.failed(t.node, silent, downFor)
+	wait := downFor
+	if k.r.patience > 0 && errors.Is(err, errLate) { // the node may only be busy, and a lock has little time
+		wait = 0
+	}
+	k.c.nodes.failed(t.node, silent, wait)
 	switch {
 	case errors.Is(err, errLeft):
 		k.left = true
@@ -177,7 +181,7 @@ func (k *call) limits() limits {
 	if !k.r.repeat {
 		work = longestWork
 	}
-	l := limits{first: k.wait() + work + k.r.upload(), pause: doubled(pauseLimit)}
+	l := limits{first: k.wait() + work + k.r.upload(), pause: doubled(pauseLimit), whole: doubled(k.r.patience)}
 	if k.r.path == pathBatch { // each line of the answer may take the whole timeout
 		l.pause = work
 	}

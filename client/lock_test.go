@@ -29,6 +29,26 @@ func TestUnlockWorksWithAnEndedContext(t *testing.T) {
 	})
 }
 
+func TestAShortLockOutlastsASlowNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := &strongKey{}
+		c := scripted(t, Options{}, []string{"a"}, func(r *http.Request) (*http.Response, error) {
+			if err := sleep(r.Context(), 1100*time.Millisecond); err != nil {
+				return nil, err
+			}
+			return k.serve(r), nil
+		})
+		l, err := c.Bucket("s").Lock(t.Context(), "k", LockOptions{TTL: 5 * time.Second})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if err := l.Unlock(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestALockThatFailsLeavesNoKey(t *testing.T) {
 	for _, fault := range []string{"slow", "late", "mute", "lose"} {
 		synctest.Test(t, func(t *testing.T) {

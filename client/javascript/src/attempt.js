@@ -32,6 +32,7 @@ const waiting = new Map();
  * @typedef {object} Plan
  * @property {number} first the time until the first byte of the answer
  * @property {number} pause the time between later bytes
+ * @property {number} whole the time for all of the attempt
  * @property {number} wait how long the node may wait for a change
  * @property {boolean} hasty one failed probe is a reason to leave
  * @property {string} [since]
@@ -71,7 +72,7 @@ export class Attempt {
     const quiet = wait ? QUIET_WAIT_FOR : QUIET_FOR;
     const timers = [
       after(this.caller.pool.nodes.length > 1 ? quiet : Infinity, () => this.watchNode(quiet)),
-      after(this.request.patience ?? Infinity, () => this.scope.abort(LATE)),
+      after(this.plan.whole, () => this.scope.abort(LATE)),
     ];
     count(1);
     try {

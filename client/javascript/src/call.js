@@ -187,6 +187,7 @@ class Call {
     return {
       first: Math.min(wait + work + this.upload, Math.ceil(this.deadline - now()) + 1),
       pause: request.path === '/batch' ? work : doubled(PAUSE), // each line of a batch may take the whole timeout
+      whole: request.patience ? doubled(request.patience) : Infinity,
       wait,
       hasty: !request.once && !this.left,
       since: this.unsure ? request.since : undefined,
@@ -203,7 +204,8 @@ class Call {
       node.fail(isBusy(problem) ? GOOD : DOUBTED, retryAfter);
       return true;
     }
-    node.fail(SILENT, DOWN_FOR);
+    const hurried = this.request.patience && abandoned === LATE; // the node may only be busy, and a lock has little time
+    node.fail(SILENT, hurried ? 0 : DOWN_FOR);
     if (abandoned === LEFT) this.left = true;
     if (abandoned === LATE) this.misses++;
     if (abandoned === LATE && passedProbe) node.stall();

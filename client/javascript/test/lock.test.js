@@ -30,6 +30,11 @@ test('a lock renews itself, and is released when its work throws', async (t) => 
   assert.deepEqual([w.key.value, w.timers.size], [undefined, 0]);
 });
 
+test('a short lock outlasts a slow node', async (t) => {
+  const w = locks(t, (r, run) => (r.method === 'PUT' && r.nth > 0 ? pause(1100).then(() => stored(strong(1))) : run()));
+  assert.equal(await w.run(w.bucket.withLock('k', () => pause(60000).then(() => 'done'), { ttlMs: 5000 })), 'done');
+});
+
 test('a holder that cannot renew knows it before the ttl ends', async (t) => {
   const w = locks(t, (r, run) => (r.nth === 0 ? run() : silence()));
   await assert.rejects(w.run(w.bucket.withLock('k', untilAborted)), LockLost);

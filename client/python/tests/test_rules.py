@@ -344,6 +344,13 @@ class Locks(unittest.TestCase):
                 self.assertTrue(lock.lost.is_set())
 
     @virtual
+    async def test_a_short_lock_outlasts_a_slow_node(self, w: World) -> None:
+        w.script = [TAKEN, *[1.1, 1.1, TAKEN] * 40]
+        async with dunlindb.asyncio.Client("a") as db, db.bucket("b").lock("k", ttl=5) as lock:
+            await asyncio.sleep(60)
+            self.assertFalse(lock.lost.is_set())
+
+    @virtual
     async def test_a_released_lock_is_never_lost(self, w: World) -> None:
         w.script = [TAKEN]
         async with w.bucket.lock("k", ttl=30) as lock:

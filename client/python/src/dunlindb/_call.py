@@ -149,7 +149,8 @@ class Call:
             sending = node.connections.send(request.method, target, headers, request.body, progress)
             answer = await self._await_answer(asyncio.create_task(sending), progress, wait)
         except Unavailable:
-            node.fail(Health.SILENT, wait=1)
+            hurried = self.adds_load and request.patience < math.inf  # the node may only be busy, and a lock has little time
+            node.fail(Health.SILENT, wait=0 if hurried else 1)
             if self.adds_load and self.passed:
                 node.stall()
             raise
@@ -168,11 +169,12 @@ class Call:
         request, began, factor = self.request, clock(), 2**self.misses  # a slow node gets its chance
         work = min((request.work + 1) * factor, LONGEST_WORK) if request.repeatable else LONGEST_WORK
         pause = work if request.path == "/batch" else PAUSE_LIMIT * factor  # each line of a batch may take the whole timeout
+        end = began + request.patience * factor
         watching = asyncio.create_task(self._watch_node(progress)) if len(self.nodes.all) > 1 else None
         tasks: list[asyncio.Task[Any]] = [sending, watching] if watching else [sending]
         try:
             while not sending.done():
-                due = min(progress.heard + pause if progress.heard else began + wait + work + self.upload, began + request.patience)
+                due = min(progress.heard + pause if progress.heard else began + wait + work + self.upload, end)
                 if watching and watching.done():
                     self.left, self.adds_load, self.passed = True, True, False
                     raise Unavailable(f"{self.node.url}: the node has stopped serving")
