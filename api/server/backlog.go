@@ -4,86 +4,97 @@ import (
 	"io"
 	"net"
 	"runtime"
+	"slices"
+	"sync"
 	"syscall"
 	"time"
 )
 
 const (
-	// staleAfter is the wait in the kernel's queue from which a connection is stale.
-	staleAfter = 100 * time.Millisecond
-	// setAsideFor is how long a stale connection waits behind the fresh ones.
-	setAsideFor = time.Second
-	// lossMemory is how long stale connections are set aside after a client has given up.
-	lossMemory = 5 * time.Second
-	// yieldEvery is how many connections begin before other goroutines run.
-	yieldEvery = 8
+	// perRound is how many new connections begin before other goroutines run.
+	perRound = 8
+	// longestHold is how long a connection waits behind newer ones.
+	longestHold = time.Second
 )
 
-// arrival is what the kernel knows of a connection's wait for Accept.
-type arrival struct {
-	waited time.Duration // since the client's last bytes came
-	gaveUp bool          // the client has waited for an answer, and has then closed the connection
-}
-
-// backlog keeps a listener from serving only clients that are about to leave. The kernel hands out the oldest connection first. Once
-// that wait reaches the clients' deadline, each client leaves and connects again, and the queue never shrinks.
+// backlog lets the connections of a storm begin a few at a time, the newest first. If all began at once, each step of each request would
+// wait behind them in the scheduler's queue. If they stayed in the kernel's queue, probes would wait behind them, and the server would
+// read only the requests of clients that are about to leave. It is safe for concurrent use.
 type backlog struct {
-	served   int       // connections without a delay
-	lastLoss time.Time // when Accept last found that a client had given up
+	mu      sync.Mutex
+	running bool
+	held    []heldConn // the oldest first
 }
 
-// judge returns how long a new connection is to wait before the server reads it. ok is false if its client has left.
-func (b *backlog) judge(a arrival, now time.Time) (delay time.Duration, ok bool) {
-	switch {
-	case a.gaveUp:
-		b.lastLoss = now
-		return 0, false
-	case a.waited >= staleAfter && now.Sub(b.lastLoss) < lossMemory:
-		return setAsideFor, true
+type heldConn struct {
+	came  time.Time
+	begin chan struct{}
+}
+
+// hold returns a channel that is closed when a new connection may begin, or nil if it may at once. yield lets other goroutines run.
+func (b *backlog) hold(yield func()) <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.running {
+		b.running = true
+		go func() {
+			for yield(); b.release(); {
+				yield()
+			}
+		}()
+		return nil
 	}
-	return 0, true
+	c := heldConn{time.Now(), make(chan struct{})}
+	b.held = append(b.held, c)
+	return c.begin
 }
 
-// acceptWanted returns the next connection whose client has not left, and its delay.
-func (l *limitedListener) acceptWanted() (net.Conn, time.Duration, error) {
+// release lets the connections of one round begin. It reports whether there were any.
+func (b *backlog) release() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.running = len(b.held) > 0
+	for len(b.held) > 0 && time.Since(b.held[0].came) >= longestHold {
+		close(b.held[0].begin)
+		b.held = b.held[1:]
+	}
+	older := max(len(b.held)-perRound, 0)
+	for _, c := range b.held[older:] {
+		close(c.begin)
+	}
+	b.held = slices.Delete(b.held, older, len(b.held))
+	return b.running
+}
+
+// acceptWanted returns the next connection whose client has not left, and when it may begin.
+func (l *limitedListener) acceptWanted() (net.Conn, <-chan struct{}, error) {
 	for {
 		c, err := l.Listener.Accept()
 		if err != nil {
-			return nil, 0, err
+			return nil, nil, err
 		}
-		delay, ok := l.backlog.judge(arrivalOf(c), time.Now())
-		if !ok {
-			_ = c.Close()
-			continue
+		if !gaveUp(c) {
+			return c, l.backlog.hold(runtime.Gosched), nil
 		}
-		if delay == 0 {
-			l.backlog.yield()
-		}
-		return c, delay, nil
+		_ = c.Close()
 	}
 }
 
-// yield lets begun work run. Without it, a storm of connections fills the scheduler's queue, and each step of a request waits there.
-func (b *backlog) yield() {
-	if b.served++; b.served%yieldEvery == 0 {
-		runtime.Gosched()
-	}
-}
-
-func arrivalOf(c net.Conn) (a arrival) {
+// gaveUp reports whether the client of an unread connection has waited for an answer, and has then closed the connection.
+func gaveUp(c net.Conn) (gone bool) {
 	if socket, ok := c.(syscall.Conn); ok {
 		if raw, err := socket.SyscallConn(); err == nil {
-			_ = raw.Control(func(fd uintptr) { a = inspectArrival(fd) }) // a closed socket fails the next Read
+			_ = raw.Control(func(fd uintptr) { gone = closedAfterWait(fd) }) // a closed socket fails the next Read
 		}
 	}
-	return a
+	return gone
 }
 
-// Read first waits if the connection was set aside.
+// Read first waits while the backlog holds the connection.
 func (c *clientConn) Read(p []byte) (int, error) {
-	if c.delay > 0 {
-		time.Sleep(c.delay)
-		if c.delay = 0; arrivalOf(c.Conn).gaveUp {
+	if c.begin != nil {
+		<-c.begin
+		if c.begin = nil; gaveUp(c.Conn) {
 			return 0, io.EOF
 		}
 	}

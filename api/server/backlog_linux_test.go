@@ -7,26 +7,6 @@ import (
 	"time"
 )
 
-func TestStaleConnectionsWaitOnlyAfterALoss(t *testing.T) {
-	var b backlog
-	began := time.Now()
-	for i, c := range []struct {
-		at time.Duration
-		arrival
-		delay time.Duration
-	}{
-		{0, arrival{waited: time.Minute}, 0},
-		{0, arrival{waited: time.Second, gaveUp: true}, 0},
-		{time.Second, arrival{waited: staleAfter}, setAsideFor},
-		{time.Second, arrival{waited: time.Millisecond}, 0},
-		{lossMemory, arrival{waited: staleAfter}, 0},
-	} {
-		if delay, ok := b.judge(c.arrival, began.Add(c.at)); delay != c.delay || ok == c.gaveUp {
-			t.Errorf("connection %d: delay %s, served %t", i, delay, ok)
-		}
-	}
-}
-
 func TestAcceptPassesOverAClientThatGaveUp(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -44,7 +24,7 @@ func TestAcceptPassesOverAClientThatGaveUp(t *testing.T) {
 	}
 	gone, patient := send("gone"), send("here")
 	defer patient.Close()
-	_ = gone.SetReadDeadline(time.Now().Add(2 * staleAfter))
+	_ = gone.SetReadDeadline(time.Now().Add(2 * leastWait))
 	_, _ = gone.Read(make([]byte, 1))
 	gone.Close()
 	c, err := l.Accept()

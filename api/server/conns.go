@@ -21,6 +21,8 @@ const (
 	wideBuffer = 2 << 20
 	// narrowShare is how many fixed buffers have as many bytes as the budget. Linux doubles each for its own records.
 	narrowShare = 2500
+	// leastBuffer is the buffer with which Linux accepts a connection. A smaller one drops bytes that the client was allowed to send.
+	leastBuffer = 64 << 10
 )
 
 // maxConns returns the limit of connections for a limit of open files. The other half of the files is left to the store, which opens
@@ -60,7 +62,7 @@ func (l *connLimit) listener(inner net.Listener) *limitedListener {
 
 // Accept waits for a connection, then for room.
 func (l *limitedListener) Accept() (net.Conn, error) {
-	inner, delay, err := l.acceptWanted()
+	inner, begin, err := l.acceptWanted()
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +70,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 		select {
 		case l.limit.slots <- struct{}{}:
 			l.limit.limitUnread(inner)
-			c := &clientConn{Conn: inner, limit: l.limit, delay: delay}
+			c := &clientConn{Conn: inner, limit: l.limit, begin: begin}
 			l.limit.mu.Lock()
 			defer l.limit.mu.Unlock()
 			l.limit.conns[c] = struct{}{}
@@ -84,7 +86,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 // limit counts those buffers. To narrow a buffer later would drop what is under way, and so stall the client.
 func (l *connLimit) limitUnread(c net.Conn) {
 	if tcp, ok := c.(interface{ SetReadBuffer(int) error }); ok && len(l.slots) > l.memory/wideBuffer {
-		_ = tcp.SetReadBuffer(max(l.memory/narrowShare, 32<<10))
+		_ = tcp.SetReadBuffer(max(l.memory/narrowShare, leastBuffer))
 	}
 }
 
@@ -148,7 +150,7 @@ func (l *connLimit) track(c net.Conn, state http.ConnState) {
 type clientConn struct {
 	net.Conn
 	limit *connLimit
-	delay time.Duration // before the first Read; see backlog
+	begin <-chan struct{} // the first Read waits for it, unless it is nil; see backlog
 	once  sync.Once
 	idle  atomic.Bool
 	since atomic.Int64 // since limit.began: when idle changed

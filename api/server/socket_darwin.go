@@ -28,4 +28,4 @@ func limitUnsent(fd uintptr) {
 	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, 32<<10)
 }
 
-func inspectArrival(uintptr) arrival { return arrival{} }
+func closedAfterWait(uintptr) bool { return false }

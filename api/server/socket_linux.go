@@ -28,14 +28,17 @@ func limitUnsent(fd uintptr) {
 	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, 32<<10)
 }
 
-// inspectArrival describes a connection that the server has not read yet. A client that only closes its sending side does so at once.
-func inspectArrival(fd uintptr) arrival {
+// leastWait tells a client that has given up from one that has only closed its sending side, which happens at once.
+const leastWait = 100 * time.Millisecond
+
+// closedAfterWait is gaveUp for a socket.
+func closedAfterWait(fd uintptr) bool {
 	info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
 	if err != nil {
-		return arrival{}
+		return false
 	}
 	sinceData, sinceEnd := time.Duration(info.Last_data_recv)*time.Millisecond, time.Duration(info.Last_ack_recv)*time.Millisecond
-	closed := info.State == unix.BPF_TCP_CLOSE_WAIT && sinceData-sinceEnd >= staleAfter
-	reset := info.State == unix.BPF_TCP_CLOSE && sinceData >= staleAfter
-	return arrival{waited: sinceData, gaveUp: closed || reset}
+	closed := info.State == unix.BPF_TCP_CLOSE_WAIT && sinceData-sinceEnd >= leastWait
+	reset := info.State == unix.BPF_TCP_CLOSE && sinceData >= leastWait
+	return closed || reset
 }

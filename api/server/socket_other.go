@@ -9,4 +9,4 @@ func unacked(uintptr) bool { return false }
 
 func limitUnsent(uintptr) {}
 
-func inspectArrival(uintptr) arrival { return arrival{} }
+func closedAfterWait(uintptr) bool { return false }
