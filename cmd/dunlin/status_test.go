@@ -1,8 +1,11 @@
 package main
 
 import (
+	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/dunlindb/dunlin/client"
@@ -33,6 +36,29 @@ func TestStatusShowsWhoIsOpen(t *testing.T) {
 	for _, want := range []string{"READY  ACCESS\n", "yes    required\n", "yes    open\n", "yes    ?\n"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
+		}
+	}
+}
+
+func TestStatusAsksALateMemberOnceMore(t *testing.T) {
+	for _, c := range []struct {
+		alive       bool
+		late, asked int64
+	}{{true, 0, 1}, {true, 1, 2}, {true, 9, 2}, {false, 9, 1}} {
+		var asked atomic.Int64
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			found := `0`
+			if asked.Add(1) <= c.late {
+				found = `8,"causes":[{"reason":"silent","nodes":["n2"],"partitions":8}]`
+			}
+			w.Header().Set("Content-Type", "application/json")
+			fmt.Fprintf(w, `{"members":[{"name":"n2","alive":%t}],"replication":{"underreplicated_partitions":%s}}`, c.alive, found)
+		}))
+		defer node.Close()
+		var out strings.Builder
+		code := run(t.Context(), []string{"status", "--url", node.URL}, &streams{out: &out, err: &out})
+		if code != 0 || asked.Load() != c.asked || strings.Contains(out.String(), "no answer from n2") != (c.late > 1) {
+			t.Errorf("%+v: exit code %d after %d requests:\n%s", c, code, asked.Load(), &out)
 		}
 	}
 }
