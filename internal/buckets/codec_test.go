@@ -167,6 +167,10 @@ func TestNewPropertiesWaitForAllMembers(t *testing.T) {
 		if _, err := g.Set(t.Context(), "b", patch); err != nil || len(g.Names()) == 0 {
 			t.Errorf("%s: %v", feature, err)
 		}
+		older[Quotas] = []ring.NodeID{{2}}
+		if _, err := g.Set(t.Context(), "b", Patch{MaxSize: new(int64(2))}); (err == nil) != (feature == Quotas) {
+			t.Errorf("%s, and then a quota after a member has gone back: %v", feature, err)
+		}
 	}
 }
 

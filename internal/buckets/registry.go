@@ -234,7 +234,7 @@ func (g *Registry) Check(bucket string, patch Patch) error {
 	if err == nil && patch.Strict != nil && p.Strict {
 		err = g.deps.require(StrictQuorums, "sloppy")
 	}
-	if err == nil && patch.MaxSize != nil && p.MaxSize != 0 {
+	if err == nil && patch.MaxSize != nil && p.MaxSize != 0 && g.Get(bucket).MaxSize == 0 { // a full bucket can always get more room
 		err = g.deps.require(Quotas, "max_size")
 	}
 	if err == nil && patch.R != nil && quorum.NamesRegions(p.R) {
