@@ -73,12 +73,15 @@ func (l *limitedListener) acceptWanted() (net.Conn, <-chan struct{}, error) {
 		if err != nil {
 			return nil, nil, err
 		}
-		if !gaveUp(c) {
+		if !l.limit.skips(c) {
 			return c, l.backlog.hold(runtime.Gosched), nil
 		}
 		_ = c.Close()
 	}
 }
+
+// skips reports whether a connection is to be closed unread. After a freeze, the server reads it, so that its write counts as abandoned.
+func (l *connLimit) skips(c net.Conn) bool { return gaveUp(c) && !l.freezes.Settle() }
 
 // gaveUp reports whether the client of an unread connection has waited for an answer, and has then closed the connection.
 func gaveUp(c net.Conn) (gone bool) {
@@ -94,7 +97,7 @@ func gaveUp(c net.Conn) (gone bool) {
 func (c *clientConn) Read(p []byte) (int, error) {
 	if c.begin != nil {
 		<-c.begin
-		if c.begin = nil; gaveUp(c.Conn) {
+		if c.begin = nil; c.limit.skips(c.Conn) {
 			return 0, io.EOF
 		}
 	}

@@ -7,7 +7,11 @@ import (
 	"time"
 )
 
-func TestAcceptPassesOverAClientThatGaveUp(t *testing.T) {
+func TestAcceptPassesOverAClientThatGaveUp(t *testing.T) { wantFirstAccepted(t, false, "here") }
+
+func TestAcceptTakesEveryClientAfterAFreeze(t *testing.T) { wantFirstAccepted(t, true, "gone") }
+
+func wantFirstAccepted(t *testing.T, frozen bool, want string) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -27,12 +31,15 @@ func TestAcceptPassesOverAClientThatGaveUp(t *testing.T) {
 	_ = gone.SetReadDeadline(time.Now().Add(2 * leastWait))
 	_, _ = gone.Read(make([]byte, 1))
 	gone.Close()
+	if frozen {
+		l.limit.freezes.Simulate()
+	}
 	c, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if text, err := io.ReadAll(io.LimitReader(c, 4)); string(text) != "here" {
+	if text, err := io.ReadAll(io.LimitReader(c, 4)); string(text) != want {
 		t.Errorf("read %q, %v", text, err)
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/dunlindb/dunlin/internal/freeze"
 )
 
 const (
@@ -35,17 +37,20 @@ func MaxConns() int { return maxConns(openFiles()) }
 // connLimit bounds the open connections of a server. When a client connects and there is no room, the connection that has
 // been idle for longest is closed; if none is idle, the client waits.
 type connLimit struct {
-	stall  time.Duration // see clientConn.Write
-	memory int           // see limitUnread
-	began  time.Time
-	slots  chan struct{} // holds one for each open connection
+	stall   time.Duration // see clientConn.Write
+	memory  int           // see limitUnread
+	freezes *freeze.Detector
+	began   time.Time
+	slots   chan struct{} // holds one for each open connection
 
 	mu    sync.Mutex
 	conns map[*clientConn]struct{}
 }
 
 func newConnLimit(most int, stall time.Duration) *connLimit {
-	return &connLimit{stall: stall, began: time.Now(), slots: make(chan struct{}, most), conns: map[*clientConn]struct{}{}}
+	return &connLimit{
+		stall: stall, freezes: freeze.New(), began: time.Now(), slots: make(chan struct{}, most), conns: map[*clientConn]struct{}{},
+	}
 }
 
 // limitedListener is one of the listeners that share a limit.

@@ -54,7 +54,8 @@ type Server struct {
 // New returns a server that listens nowhere yet.
 func New(opt Options, h http.Handler) *Server {
 	opt = opt.withDefaults()
-	s := &Server{limit: newConnLimit(opt.MaxConns, opt.WriteTimeout), freezes: freeze.New(), Server: &http.Server{
+	limit := newConnLimit(opt.MaxConns, opt.WriteTimeout)
+	s := &Server{limit: limit, freezes: limit.freezes, Server: &http.Server{
 		Handler:           withoutExpired(withStreamDeadlines(h, opt.WriteTimeout)),
 		ReadHeaderTimeout: opt.HeaderTimeout,
 		IdleTimeout:       opt.IdleTimeout,
