@@ -50,10 +50,11 @@ type attempt struct {
 	hasty  bool // one failed probe is a reason to leave. A call has that right once: a second failure suggests a slow cluster
 
 	cancel  context.CancelCauseFunc
-	overdue *time.Timer
+	overdue alarm
 	reads   atomic.Int64             // of the answer
 	copies  atomic.Int32             // net/http sends another copy by itself when a connection that it had kept breaks
 	conn    atomic.Pointer[net.Conn] // nil: no connection was opened, or the transport does not report it
+	reused  atomic.Bool              // the connection was kept from an earlier request
 	passed  atomic.Bool              // the node has passed the latest probe of this attempt
 }
 
@@ -62,17 +63,19 @@ func (t *attempt) run(ctx context.Context, send func(context.Context) (*answer, 
 	own, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	t.cancel = cancel
-	t.overdue = time.AfterFunc(t.limits.first, t.expire)
-	defer t.overdue.Stop()
+	t.overdue.start(t.limits.first, t.expire)
+	defer t.overdue.stop()
 	if t.limits.whole > 0 {
-		defer time.AfterFunc(t.limits.whole, func() { t.abandon(fmt.Errorf("%w (%s)", errLate, t.limits.whole)) }).Stop()
+		var whole alarm
+		whole.start(t.limits.whole, func() { t.abandon(fmt.Errorf("%w (%s)", errLate, t.limits.whole)) })
+		defer whole.stop()
 	}
 	if len(t.nodes.all) > 1 {
 		defer time.AfterFunc(t.quiet(), func() { t.watchNode(own) }).Stop()
 	}
 	a, err := send(httptrace.WithClientTrace(own, &httptrace.ClientTrace{
 		GetConn:              func(string) { t.copies.Add(1) },
-		GotConn:              func(c httptrace.GotConnInfo) { t.conn.Store(&c.Conn) },
+		GotConn:              t.connected,
 		GotFirstResponseByte: t.progress,
 	}))
 	if _, answered := errors.AsType[*Problem](err); err != nil && !answered && own.Err() != nil && ctx.Err() == nil {
@@ -81,13 +84,27 @@ func (t *attempt) run(ctx context.Context, send func(context.Context) (*answer, 
 	return a, err
 }
 
-// neverConnected reports whether the transport has asked for a connection and got none.
-func (t *attempt) neverConnected() bool { return t.copies.Load() > 0 && t.conn.Load() == nil }
+func (t *attempt) connected(c httptrace.GotConnInfo) {
+	t.conn.Store(&c.Conn)
+	t.reused.Store(c.Reused)
+}
+
+// neverConnected reports whether the attempt has got no connection. A transport of the caller's may not report its connections, so
+// it must at least have asked for one.
+func (t *attempt) neverConnected(ownTransport bool) bool {
+	return (ownTransport || t.copies.Load() > 0) && t.conn.Load() == nil
+}
+
+// foundStale reports whether err may only mean that the node had closed a kept connection.
+func (t *attempt) foundStale(err error) bool {
+	_, abandoned := errors.AsType[silenceError](err)
+	return t.reused.Load() && t.copies.Load() == 1 && t.reads.Load() == 0 && !abandoned
+}
 
 // progress records that bytes of the answer have arrived.
 func (t *attempt) progress() {
 	t.reads.Add(1)
-	t.overdue.Reset(t.limits.pause)
+	t.overdue.reset(t.limits.pause)
 }
 
 // watched returns a reader of the answer's body that reports its progress.

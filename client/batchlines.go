@@ -30,6 +30,8 @@ type opJSON struct {
 	Add    any      `json:"add,omitempty"`
 	Remove []string `json:"remove,omitempty"`
 	Patch  any      `json:"patch,omitempty"`
+	Min    *int64   `json:"min,omitempty"`
+	Max    *int64   `json:"max,omitempty"`
 }
 
 func encodeOps(ops []Op) (body []byte, reads, writes bool, err error) {
@@ -43,7 +45,7 @@ func encodeOps(ops []Op) (body []byte, reads, writes bool, err error) {
 			writes = true
 		}
 		line := opJSON{Op: op.Op, Bucket: op.Bucket, ContentType: op.ContentType, Coding: op.ContentEncoding, Context: op.Context}
-		line.KeepTTL = op.KeepTTL
+		line.KeepTTL, line.Min, line.Max = op.KeepTTL, op.Min, op.Max
 		if !op.Expires.IsZero() {
 			line.Expires = op.Expires.UTC().Format(time.RFC3339Nano)
 		}
@@ -101,6 +103,20 @@ func decodeResults(body []byte, want int) ([]Result, error) {
 	return out, nil
 }
 
+// decodeLine reads the answer to a batch of one operation into a.line. It returns the operation's problem.
+func (a *answer) decodeLine() error {
+	results, err := decodeResults(a.body, 1)
+	if err != nil {
+		return err
+	}
+	a.line = &results[0]
+	if p := a.line.Problem; p != nil {
+		p.Node, p.Endpoint = a.header.Get(headerNode), a.endpoint
+		return p
+	}
+	return nil
+}
+
 func decodeResult(raw json.RawMessage) (Result, error) {
 	var doc struct {
 		Status      int           `json:"status"`
@@ -118,12 +134,13 @@ func decodeResult(raw json.RawMessage) (Result, error) {
 		Repeated        bool   `json:"repeated"`
 		Node            string `json:"node"`
 		Acks            string `json:"acks"`
+		ETag            string `json:"etag"`
 	}
 	if err := json.Unmarshal(raw, &doc); err != nil {
 		return Result{}, err
 	}
 	r := Result{
-		Status: doc.Status, Context: doc.Context, ContentType: doc.ContentType, Problem: doc.Problem, Degraded: doc.Degraded,
+		Status: doc.Status, Context: doc.Context, ContentType: doc.ContentType, Problem: doc.Problem, Degraded: doc.Degraded, ETag: doc.ETag,
 		ContentEncoding: doc.ContentEncoding, SiblingCount: doc.SiblingCount, Repeated: doc.Repeated, Node: doc.Node, Acks: doc.Acks,
 	}
 	if doc.Expires != "" {

@@ -10,7 +10,6 @@ import (
 	"path"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/google/uuid"
 )
@@ -61,11 +60,11 @@ func checkKey(bucket, key string) error {
 // the Object is then still there when the key was deleted, without siblings
 // but with the context of the deletion. Safe to repeat.
 func (b *Bucket) Get(ctx context.Context, key string, opt Read) (*Object, error) {
-	return b.get(ctx, key, opt, 0)
+	return b.get(ctx, key, opt, &request{})
 }
 
-// get is Get with a bound on each try; 0: none.
-func (b *Bucket) get(ctx context.Context, key string, opt Read, patience time.Duration) (*Object, error) {
+// get is Get with the lane and the patience of r.
+func (b *Bucket) get(ctx context.Context, key string, opt Read, r *request) (*Object, error) {
 	if err := checkKey(b.name, key); err != nil {
 		return nil, err
 	}
@@ -75,10 +74,9 @@ func (b *Bucket) get(ctx context.Context, key string, opt Read, patience time.Du
 	h := opt.header()
 	// The value as it was written: net/http would decode gzip, and for * alone a proxy may pack.
 	h.Set("Accept-Encoding", "identity, *;q=0.5")
-	a, err := b.c.do(ctx, &request{
-		method: http.MethodGet, path: b.path(key), query: opt.query(), header: h, repeat: true, patience: patience,
-		accept: []int{http.StatusMultipleChoices, http.StatusNotFound},
-	})
+	r.method, r.path, r.query, r.header, r.repeat = http.MethodGet, b.path(key), opt.query(), h, true
+	r.accept = []int{http.StatusMultipleChoices, http.StatusNotFound}
+	a, err := b.c.do(ctx, r)
 	if err != nil {
 		return nil, err
 	}

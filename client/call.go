@@ -31,7 +31,8 @@ const (
 type call struct {
 	c        *Client
 	r        *request
-	began    time.Time
+	place    place
+	began    time.Time // when the call got its place
 	deadline time.Time // for the first byte of an answer; zero: the caller has set the limit
 
 	tries        int
@@ -68,8 +69,14 @@ func (c *Client) moveOn(e *endpoint, r *request) bool {
 
 // retry makes the attempts of one call.
 func (c *Client) retry(ctx context.Context, r *request) (*answer, error) {
-	k := &call{c: c, r: r, began: time.Now(), unsure: r.unsure}
-	if _, bounded := ctx.Deadline(); !bounded && r.repeat && !c.patient() {
+	k := &call{c: c, r: r, place: place{queue: c.queueOf(r)}, unsure: r.unsure}
+	_, bounded := ctx.Deadline()
+	impatient := !bounded && !c.patient()
+	if err := k.place.acquire(ctx, ticket{impatient: impatient}); err != nil {
+		return nil, k.failure(err)
+	}
+	defer k.place.release()
+	if k.began = time.Now(); impatient && r.repeat {
 		k.deadline = k.began.Add(defaultDeadline + r.duration("wait") + r.duration("timeout") + r.upload())
 	}
 	pauses := backoff.NewExponentialBackOff()
@@ -80,6 +87,7 @@ func (c *Client) retry(ctx context.Context, r *request) (*answer, error) {
 			return nil, k.failure(err)
 		}
 		a, again, err := k.try(ctx, e)
+		k.place.recordResult(err)
 		if err == nil {
 			return a, nil
 		}
@@ -91,7 +99,9 @@ func (c *Client) retry(ctx context.Context, r *request) (*answer, error) {
 			return nil, k.failure(err)
 		}
 		if c.opt.OnRetry != nil && ctx.Err() == nil {
+			k.place.release() // the callback may use the client
 			c.opt.OnRetry(err)
+			_ = k.place.acquire(ctx, ticket{returning: true}) // nextNode notices the end of ctx
 		}
 	}
 }
@@ -125,7 +135,7 @@ func (k *call) try(ctx context.Context, e *endpoint) (a *answer, again bool, err
 		k.c.retries.reward()
 		return a, false, nil
 	}
-	harmless := nothingDone(err) || t.neverConnected()
+	harmless := nothingDone(err) || t.neverConnected(k.c.opt.HTTPClient == nil)
 	_, answered := errors.AsType[*Problem](err)
 	k.unsure, k.unsureBefore = k.unsure || !harmless, k.unsure || !harmless && !answered
 	switch {
@@ -158,6 +168,9 @@ func (k *call) blame(t *attempt, err error) (addsLoad bool) {
 	}
 	wait := downFor
 	if k.r.patience > 0 && errors.Is(err, errLate) { // the node may only be busy, and a lock has little time
+		wait = 0
+	}
+	if k.tries == 1 && t.foundStale(err) {
 		wait = 0
 	}
 	k.c.nodes.failed(t.node, silent, wait)

@@ -164,7 +164,7 @@ func (b *Bucket) changePage(ctx context.Context, opt Follow, wait time.Duration)
 	}
 	common(q, opt.Timeout, false)
 	a, err := b.c.do(ctx, &request{
-		method: http.MethodGet, path: pathChanges + url.PathEscape(b.name), query: q, repeat: true,
+		method: http.MethodGet, path: pathChanges + url.PathEscape(b.name), query: q, repeat: true, lane: openLane,
 		header: http.Header{"Accept": {"application/json"}},
 	})
 	if err != nil {

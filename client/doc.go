@@ -30,6 +30,10 @@
 // A call whose context has no deadline fails if no answer has begun within 30 s,
 // plus its Wait and Timeout. DESIGN.md has the rules.
 //
+// Any number of goroutines may call at once. Calls beyond Options.MaxCalls wait,
+// and their 30 s begin afterwards. They fail unsent if no call gets an answer for
+// 30 s. The deadline of a context includes the wait.
+//
 // The package knows HTTP only: nothing of rings, clocks or membership, and a
 // context is opaque to it. A Client is safe for concurrent use. Its only
 // goroutines beyond a call are probes, which end within a second or with Close.

@@ -59,7 +59,7 @@ func ExampleBucket_Update() {
 		}
 		return []byte(strings.Join(slices.Sorted(maps.Keys(all)), " ")), nil
 	}
-	if _, err := carts.Update(ctx, "alice", addPlum, client.Write{}); err != nil {
+	if _, err := carts.Update(ctx, "alice", addPlum, client.Write{KeepTTL: true}); err != nil {
 		log.Fatal(err)
 	}
 	o, err := carts.Get(ctx, "alice", client.Read{})

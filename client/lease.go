@@ -28,24 +28,17 @@ func (l *lease) deadline() time.Time { return l.since.Add(l.ttl - l.ttl/10) }
 // patience is how long one node may take to answer, so that a node that hangs leaves time to ask another.
 func (l *lease) patience() time.Duration { return max(l.ttl/6, time.Second) }
 
-// acquire takes the lock. Once it has found the lock held, it outlasts failures that may pass.
+// newRequest returns a request about the key.
+func (l *lease) newRequest(method string) *request {
+	return &request{method: method, path: l.b.path(l.key), patience: l.patience(), lane: lockLane}
+}
+
+// acquire takes the lock.
 func (l *lease) acquire(ctx context.Context, wait bool) error {
-	for waiting := false; ; waiting = true {
-		err := l.take(ctx)
-		switch {
-		case err == nil:
-			return nil
-		case wait && errors.Is(err, ErrLocked):
-			l.awaitRelease(ctx)
-		case waiting && ctx.Err() == nil && mayPass(err):
-			_ = sleep(ctx, time.Second) // the next attempt notices the end of ctx
-		default:
-			return err
-		}
-		if ctx.Err() != nil {
-			return fmt.Errorf("%w: %w", err, context.Cause(ctx))
-		}
+	if wait {
+		return l.b.c.lockLines.acquire(ctx, l)
 	}
+	return l.take(ctx)
 }
 
 // take makes one attempt to create the key. If ctx ends meanwhile, it still waits briefly for the answer: a write that is cut off
@@ -125,10 +118,14 @@ func (l *lease) renew(ctx context.Context) error {
 func (l *lease) store(ctx context.Context) error {
 	for {
 		began, opt := time.Now(), Write{Strong: true, TTL: l.ttl, ContentType: "text/plain; charset=utf-8", IfNoneMatch: "*"}
+		r := l.newRequest(http.MethodPut)
+		r.body = []byte(l.value)
 		if l.version != 0 {
 			opt.IfMatch, opt.IfNoneMatch = etagOf(l.version), ""
+		} else {
+			r.lane = callLane // or many new locks could delay a renewal
 		}
-		w, err := l.b.write(ctx, &request{method: http.MethodPut, path: l.b.path(l.key), body: []byte(l.value), patience: l.patience()}, opt)
+		w, err := l.b.write(ctx, r, opt)
 		switch {
 		case err == nil && (w.Fence == 0 || versionOf(w.ETag) == 0):
 			return &finalError{errors.New("client: the answer lacks the ETag or the Dunlin-Fence that a lock needs; a proxy may remove them")}
@@ -155,10 +152,13 @@ func retryForgotten(err error) bool {
 // errNoHolder is the error of refresh for an absent key. The write before it has found the lock held, or its own key gone.
 var errNoHolder = fmt.Errorf("%w", ErrLocked)
 
+// lockedBy returns the error for a lock whose key has this value.
+func lockedBy(value []byte) error { return fmt.Errorf("%w by %.100q", ErrLocked, holderName(value)) }
+
 // refresh reads the key after a condition has failed. A write of this holder whose answer was lost may have changed the version.
 // The error matches ErrLocked if the key is not this holder's.
 func (l *lease) refresh(ctx context.Context) error {
-	o, err := l.b.get(ctx, l.key, Read{Strong: true}, l.patience())
+	o, err := l.b.get(ctx, l.key, Read{Strong: true}, l.newRequest(http.MethodGet))
 	switch {
 	case errors.Is(err, ErrNotFound):
 		return errNoHolder
@@ -166,7 +166,7 @@ func (l *lease) refresh(ctx context.Context) error {
 		return err
 	}
 	if value, _ := o.Value(); string(value) != l.value || l.version != 0 && o.Fence != l.fence {
-		return fmt.Errorf("%w by %.100q", ErrLocked, holderName(value))
+		return lockedBy(value)
 	}
 	l.version, l.fence = versionOf(o.ETag), o.Fence
 	return nil
@@ -175,7 +175,7 @@ func (l *lease) refresh(ctx context.Context) error {
 // release deletes the key if it is still this holder's, and returns ErrLockLost if it is not.
 func (l *lease) release(ctx context.Context) error {
 	for {
-		_, err := l.b.write(ctx, &request{method: http.MethodDelete, path: l.b.path(l.key), patience: l.patience()}, Write{Strong: true, IfMatch: etagOf(l.version)})
+		_, err := l.b.write(ctx, l.newRequest(http.MethodDelete), Write{Strong: true, IfMatch: etagOf(l.version)})
 		switch {
 		case retryForgotten(err):
 			l.doubtful = true

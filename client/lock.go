@@ -53,8 +53,9 @@ type Lock struct {
 	released  bool
 }
 
-// Lock takes the lock that a key of a strong bucket stands for, and waits while somebody else holds it. Waiters are served in no
-// order. ctx bounds only the taking: the caller must call Unlock.
+// Lock takes the lock that a key of a strong bucket stands for, and waits while somebody else holds it. The waiters of one Client
+// queue, and only the first asks the cluster. Clients are served in no order.
+// ctx bounds only the taking: the caller must call Unlock.
 //
 // A Lock that fails removes the key that it may have written, so it can return up to 4 s after ctx has ended. Only if the cluster
 // does not answer in that time, the key may block others until its TTL is over.

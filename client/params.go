@@ -46,7 +46,7 @@ type Write struct {
 	Timeout     time.Duration // the node's time limit; 0: its default
 	TTL         time.Duration // the value expires after this; 0: the bucket's rule
 	NoTTL       bool          // without a TTL, the value never expires, even if the bucket has a ttl
-	KeepTTL     bool          // a key that has an expiry keeps it, and TTL applies to any other; only in typed and strong buckets
+	KeepTTL     bool          // a key that has an expiry keeps it, and TTL applies to any other; in Update, or typed and strong buckets
 	Trace       bool          // ask for the time line, Written.Trace
 	ReturnBody  bool          // ask for the object after the write, Written.Object
 	Replace     bool          // of Put: replace what the node sees, without a Context
@@ -71,6 +71,15 @@ type Write struct {
 	// each call. While an lww key has too few primaries, only a key that begins
 	// with one of NewIdempotencyKey can write it.
 	IdempotencyKey string
+
+	// KeepEncoding makes Update store its result with the ContentEncoding of the first value that it has read, unless this Write
+	// names one. The merge must return encoded bytes. Other writes refuse KeepEncoding.
+	KeepEncoding bool
+}
+
+// read returns the parameters of a read that prepares this write.
+func (o Write) read() Read {
+	return Read{R: o.R, Strict: o.Strict, Sloppy: o.Sloppy, Strong: o.Strong, NoType: o.NoType, Timeout: o.Timeout}
 }
 
 // check refuses what would be left out of the request, and so mean something
@@ -78,6 +87,9 @@ type Write struct {
 func (o Write) check() error {
 	if o.TTL < 0 {
 		return badParameter("ttl", fmt.Sprintf("TTL is %s: the value would have expired already", o.TTL))
+	}
+	if o.KeepEncoding {
+		return badParameter("KeepEncoding", "only Update takes KeepEncoding")
 	}
 	return checkTimeout(o.Timeout)
 }

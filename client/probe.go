@@ -16,7 +16,7 @@ const (
 // probe is one request that asks whether a node can serve. All calls share it.
 type probe struct {
 	began  time.Time
-	cancel context.CancelFunc
+	cancel context.CancelCauseFunc
 	done   chan struct{}
 	health health // valid when done is closed; doubted if Close has ended the probe
 }
@@ -65,18 +65,21 @@ func (p *pool) probeLocked(e *endpoint) *probe {
 	if old := e.probe; old != nil && (old.pending() || time.Since(old.began) < probeLimit) {
 		return old
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), probeLimit)
+	ctx, cancel := context.WithCancelCause(context.Background())
 	pr := &probe{began: time.Now(), cancel: cancel, done: make(chan struct{})}
 	e.probe = pr
 	go func() {
-		defer cancel()
+		defer cancel(nil)
+		var overdue alarm
+		overdue.start(probeLimit, func() { cancel(errLate) })
+		defer overdue.stop()
 		h := p.ask(ctx, e)
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		defer close(pr.done)
 		now := time.Now()
 		switch pr.health = h; {
-		case ctx.Err() == context.Canceled:
+		case context.Cause(ctx) == context.Canceled:
 			pr.health, e.probe = doubted, nil
 		case h != good:
 			e.avoid(h, now)
@@ -147,7 +150,7 @@ func (p *pool) endProbes() {
 		pr := e.probe
 		p.mu.Unlock()
 		if pr != nil {
-			pr.cancel()
+			pr.cancel(nil)
 			<-pr.done
 		}
 	}

@@ -1,10 +1,13 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -26,8 +29,12 @@ const (
 // and must not add twice what is there already: let it add to a set, not to a
 // count. Values that show only later are merged by the next Update.
 //
-// The value keeps its content type unless opt has one. A Written beside an error
-// says that a value of merge is stored, but not alone.
+// The value keeps its content type unless opt has one. Update never stores broken
+// JSON: such a result loses an inherited JSON type, and is refused if opt names one.
+// The expiry stays only with opt.KeepTTL, which works in every kind of bucket. Of
+// several values, the latest expiry stays. The encoding stays only with opt.KeepEncoding.
+//
+// A Written beside an error says that a value of merge is stored, but not alone.
 func (b *Bucket) Update(ctx context.Context, key string, merge func([]Sibling) ([]byte, error), opt Write) (*Written, error) {
 	if opt.Context != "" || opt.IdempotencyKey != "" || opt.Replace {
 		return nil, errors.New("client: Update replaces what it has read; it takes no Context, IdempotencyKey or Replace")
@@ -41,16 +48,21 @@ func (b *Bucket) Update(ctx context.Context, key string, merge func([]Sibling) (
 		if o.Strong {
 			return b.compareAndSet(ctx, key, o, merge, opt)
 		}
+		expires := latestExpiry(o.Siblings)
 		value, write, err := merged(o, merge, opt)
 		if err != nil {
 			return last, err
 		}
-		w, err := b.Put(ctx, key, value, write)
-		if err != nil {
-			return last, err
-		}
-		if last = w; w.Siblings < 2 || round == updateRounds {
+		switch w, err := b.putMerged(ctx, key, value, expires, write); {
+		case refusedFor(err, "expires") && last != nil: // the stored result has expired with its siblings
 			return last, nil
+		case refusedFor(err, "expires") && round < updateRounds: // the values have expired since the read
+		case err != nil:
+			return last, err
+		case w.Siblings < 2 || round == updateRounds:
+			return w, nil
+		default:
+			last = w
 		}
 		// Clients that met here do not meet again.
 		if err := sleep(ctx, rand.N(updatePause<<round)); err != nil {
@@ -59,22 +71,38 @@ func (b *Bucket) Update(ctx context.Context, key string, merge func([]Sibling) (
 	}
 }
 
-// readForUpdate reads a key. An absent key is no error.
+// readForUpdate reads the values of a key, without deletions. An absent key is no error.
 func (b *Bucket) readForUpdate(ctx context.Context, key string, opt Write) (*Object, error) {
-	o, err := b.Get(ctx, key, Read{Strict: opt.Strict, Sloppy: opt.Sloppy, Strong: opt.Strong, Timeout: opt.Timeout})
+	o, err := b.Get(ctx, key, opt.read())
 	if err != nil && !errors.Is(err, ErrNotFound) {
 		return nil, err
 	}
+	o.Siblings = slices.DeleteFunc(o.Siblings, func(s Sibling) bool { return s.Deleted })
 	return o, nil
 }
 
 // merged returns the value that replaces o, and the options of its write.
 func merged(o *Object, merge func([]Sibling) ([]byte, error), opt Write) ([]byte, Write, error) {
-	values := slices.DeleteFunc(o.Siblings, func(s Sibling) bool { return s.Deleted })
-	if len(values) > 0 && opt.ContentType == "" {
-		opt.ContentType = values[0].ContentType
+	write := opt
+	write.Context, write.KeepEncoding = o.Context, false
+	if len(o.Siblings) > 0 {
+		write.ContentType = cmp.Or(opt.ContentType, o.Siblings[0].ContentType)
+		if opt.KeepEncoding {
+			write.ContentEncoding = cmp.Or(opt.ContentEncoding, o.Siblings[0].ContentEncoding)
+		}
 	}
-	opt.Context = o.Context
-	value, err := merge(values)
-	return value, opt, err
+	value, err := merge(o.Siblings)
+	if err == nil && write.ContentEncoding == "" && isJSONType(write.ContentType) && !json.Valid(value) {
+		if opt.ContentType != "" {
+			return nil, write, badParameter("Content-Type", "the result of merge is no JSON, but its Content-Type is "+opt.ContentType)
+		}
+		write.ContentType = "application/octet-stream"
+	}
+	return value, write, err
+}
+
+func isJSONType(contentType string) bool {
+	media, _, _ := strings.Cut(strings.ToLower(contentType), ";")
+	media = strings.TrimSpace(media)
+	return media == "application/json" || strings.HasSuffix(media, "+json")
 }

@@ -62,7 +62,7 @@ func (w *watcher) next(ctx context.Context) (o *Object, news bool, err error) {
 	w.poll = false
 	ctx, cancel := context.WithTimeout(ctx, max(opt.Wait+opt.Timeout, 0)+watchSlack)
 	defer cancel()
-	o, err = w.b.Get(ctx, w.key, opt)
+	o, err = w.b.get(ctx, w.key, opt, &request{lane: openLane})
 	p, refused := errors.AsType[*Problem](err)
 	etag := ""
 	switch {

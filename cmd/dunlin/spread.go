@@ -44,6 +44,7 @@ func (l spreader) connect(ctx context.Context) (*client.Client, string, error) {
 	var failures atomic.Int64
 	opt := l.options
 	opt.HTTPClient = &http.Client{Transport: transport}
+	opt.MaxCalls = -1 // the command bounds its own requests
 	opt.OnRetry = func(err error) {
 		switch {
 		case !connected.Load() && failures.Add(1) == int64(len(urls)):

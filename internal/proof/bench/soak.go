@@ -96,7 +96,7 @@ func measureSoak(ctx context.Context, w *testCluster) (results, error) {
 	if err := loadgen.Preload(ctx, untouched, w.server.target.Dialer(), new(atomic.Int64)); err != nil {
 		return nil, err
 	}
-	c, err := client.New(w.server.urls, client.Options{})
+	c, err := client.New(w.server.urls, client.Options{MaxCalls: -1}) // a queue would hide that the nodes fall behind
 	if err != nil {
 		return nil, err
 	}
