@@ -1,8 +1,10 @@
 // One sending of a request to one node.
 
-import { DunlinError, Unavailable, errorOf, hasType, isHarmless, messageOf } from './errors.js';
+import { hasFewConnections, reservePoll } from './browser.js';
+import { DunlinError, Unavailable, errorOf, hasType, isHarmless } from './errors.js';
+import { Broken, headersOf } from './exchange.js';
 import { GOOD, SILENT, WEAK } from './pool.js';
-import { Scope, after, now, race, sleep } from './time.js';
+import { Scope, after, afterAwake, now, race, sleep } from './time.js';
 import { escape } from './values.js';
 
 const QUIET_FOR = 1000; // without a byte, until the node is probed
@@ -13,17 +15,10 @@ const SILENT_FOR = 5000; // until an attempt that is not hasty leaves a silent n
 export const LATE = 'no answer in time';
 export const LEFT = 'the node has stopped serving';
 
-/* global globalThis */
-// A browser opens six connections of HTTP/1.1 to an origin. If long polls took them all, probes and other calls would have to wait.
-const MOST_WAITING = 4;
-const inBrowser = 'document' in globalThis || 'WorkerGlobalScope' in globalThis;
-/** @type {Map<string, number>} the long polls of all clients, by the node's URL */
-const waiting = new Map();
-
 /**
  * @typedef {object} Answer
  * @property {number} status
- * @property {Headers} headers
+ * @property {import('./exchange.js').HeaderMap} headers
  * @property {any} json the body; an array for lines of JSON
  * @property {import('./pool.js').Node} node
  */
@@ -41,22 +36,23 @@ const waiting = new Map();
 /** Ends itself when the node misses a limit (rule 4), or fails a probe that another node passes (rule 3). */
 export class Attempt {
   /**
-   * @param {import('./call.js').Caller} caller
+   * @param {import('./caller.js').Caller} caller
    * @param {import('./pool.js').Node} node
    * @param {import('./call.js').Request} request
    * @param {Plan} plan
-   * @param {AbortSignal} signal
+   * @param {Scope} signal
    */
   constructor(caller, node, request, plan, signal) {
     this.caller = caller;
     this.node = node;
     this.request = request;
     this.plan = plan;
-    this.scope = new Scope(signal).limit(plan.first, LATE);
+    this.scope = new Scope(signal).limitAwake(plan.first, LATE);
     this.reads = 0; // of the answer
     this.passedProbe = false; // the latest one of this attempt
     // What a failed attempt leaves for its call:
     this.harmless = false; // it has certainly had no effect
+    this.stale = false; // its kept connection was closed
     this.strong = false; // the answer was about a strong key
     this.retryAfter = 0;
     /** @type {unknown} why it was abandoned, if it was */
@@ -66,26 +62,25 @@ export class Attempt {
   /** @returns {Promise<Answer | DunlinError>} */
   async run() {
     const { url } = this.node;
-    const crowded = inBrowser && url.startsWith('http:') && (waiting.get(url) ?? 0) >= MOST_WAITING;
-    const wait = crowded ? 0 : this.plan.wait; // the caller then asks once a second
-    const count = (/** @type {number} */ n) => wait && waiting.set(url, (waiting.get(url) ?? 0) + n);
+    const scarce = this.plan.wait > 0 && hasFewConnections(url);
+    const endPoll = scarce ? await reservePoll(url) : undefined;
+    const wait = scarce && !endPoll ? 0 : this.plan.wait; // the caller then asks once a second
     const quiet = wait ? QUIET_WAIT_FOR : QUIET_FOR;
     const timers = [
       after(this.caller.pool.nodes.length > 1 ? quiet : Infinity, () => this.watchNode(quiet)),
-      after(this.plan.whole, () => this.scope.abort(LATE)),
+      afterAwake(this.plan.whole, () => this.scope.abort(LATE)),
     ];
-    count(1);
     try {
-      const response = await this.send(wait);
-      return this.judge(response, await this.read(response));
+      return this.judge(await this.send(wait));
     } catch (error) {
-      this.abandoned = this.scope.signal.reason;
-      if (this.scope.signal.aborted) return new Unavailable(`${url}: ${this.abandoned === LEFT ? LEFT : LATE}`);
-      const cause = /** @type {any} */ (error)?.cause ?? error;
-      this.harmless = neverConnected(cause);
-      return new Unavailable(`${url}: ${messageOf(cause) || cause.code}`);
+      if (!(error instanceof Broken)) throw error;
+      this.abandoned = this.scope.reason;
+      this.harmless = error.unsent;
+      this.stale = error.stale;
+      if (this.scope.aborted) return new Unavailable(`${url}: ${this.abandoned === LEFT ? LEFT : LATE}`);
+      return new Unavailable(`${url}: ${error.message}`);
     } finally {
-      count(-1);
+      endPoll?.();
       timers.forEach((stop) => stop());
       this.scope.abort('the attempt is over'); // ends watchNode
       this.scope.end();
@@ -94,48 +89,34 @@ export class Attempt {
 
   /** @param {number} wait */
   async send(wait) {
-    const { method, path, query, headers, body } = this.request;
-    const { session, pool } = this.caller;
-    /** @type {Record<string, unknown>} */
-    const complete = { ...query, since: this.plan.since, wait: wait ? `${wait}ms` : undefined };
-    const parameters = Object.entries(complete)
-      .flatMap(([name, v]) => (v === undefined ? [] : `${name}=${escape(v instanceof Uint8Array ? v : String(v))}`));
-    const url = this.node.url + path + (parameters.length > 0 ? `?${parameters.join('&')}` : '');
+    const { method, path, query, headers, body, session = this.caller.session } = this.request;
+    const parameters = parametersOf(query) + parametersOf({ since: this.plan.since, wait: wait ? `${wait}ms` : undefined });
     const sent = session?.toString();
-    const all = sent ? { ...headers, 'Dunlin-Session': sent } : headers;
-    const response = await pool.fetch(url, { method, headers: all, body, signal: this.scope.signal });
-    const answered = response.headers.get('Dunlin-Session');
+    const reply = await this.caller.pool.transport.send({
+      base: this.node.url, target: path + parameters.replace('&', '?'), method, body, scope: this.scope,
+      headers: sent ? { ...headers, ...headersOf({ 'Dunlin-Session': sent }) } : headers,
+      onBytes: () => {
+        this.reads++;
+        if (!this.scope.aborted) this.scope.limitAwake(this.plan.pause, LATE);
+      },
+    });
+    const answered = reply.headers.get('Dunlin-Session');
     if (sent && answered) session?.learn(sent, answered);
-    return response;
-  }
-
-  /** @param {Response} response */
-  async read(response) {
-    const reader = response.body?.getReader();
-    const decoder = new TextDecoder();
-    let text = '';
-    while (reader) {
-      this.reads++;
-      this.scope.limit(this.plan.pause, LATE);
-      const { done, value } = await reader.read();
-      text += decoder.decode(value, { stream: !done });
-      if (done) break;
-    }
-    return text;
+    return reply;
   }
 
   /**
-   * @param {Response} response
-   * @param {string} text
+   * @param {import('./exchange.js').Reply} reply
    * @returns {Answer | DunlinError}
    */
-  judge({ status, headers, type }, text) {
+  judge({ status, headers, text }) {
     const { node } = this;
-    if (type === 'opaqueredirect' || [301, 302, 303, 307, 308].includes(status)) {
+    if ([301, 302, 303, 307, 308].includes(status)) {
       this.harmless = true;
       return new DunlinError(`${node.url} redirects, and the client does not follow; use the address of a node`);
     }
-    const json = parseBody(headers.get('Content-Type') ?? '', text);
+    let json = parseBody(headers.get('Content-Type') ?? '', text);
+    if (this.request.oneLine && status === 200) [status, json] = [json?.[0]?.status ?? 502, json?.[0]?.problem ?? json?.[0]];
     const empty = status === 204 || status === 304;
     const ours = empty || (json !== undefined && (headers.has('Dunlin-Node') || !this.request.writes));
     if ((ours && status < 400) || (status === 404 && hasType(json, 'absent'))) return { status, headers, json, node };
@@ -158,7 +139,7 @@ export class Attempt {
    */
   async watchNode(quiet) {
     const { pool } = this.caller;
-    const { signal } = this.scope;
+    const signal = this.scope;
     let seen = 0;
     let alive = now() - quiet; // the node's last sign of life
     while (!signal.aborted) {
@@ -194,13 +175,16 @@ function parseBody(type, text) {
 }
 
 /**
- * Whether a failure of fetch shows that no connection has carried the request. Node says so; browsers do not.
- * @param {any} cause
- * @returns {boolean}
+ * @param {Record<string, unknown>} query
+ * @returns {string} each parameter that has a value, after an &
  */
-function neverConnected(cause) {
-  if (Array.isArray(cause?.errors)) return cause.errors.every(neverConnected); // one for each address of the host
-  return ['connect', 'getaddrinfo'].includes(cause?.syscall) || /CONNECT_TIMEOUT|CERT|UNABLE_TO_VERIFY/.test(cause?.code);
+function parametersOf(query) {
+  let text = '';
+  for (const name of Object.keys(query)) {
+    const value = query[name];
+    if (value !== undefined) text += `&${name}=${escape(value instanceof Uint8Array ? value : String(value))}`;
+  }
+  return text;
 }
 
 /** @param {string | null} header seconds or a date */

@@ -1,7 +1,7 @@
 // Many operations in one request.
 
 import { OutcomeUnknown, Unavailable, errorOf, hasType, isBusy, isHarmless } from './errors.js';
-import { stringify } from './json.js';
+import { serializable, stringify } from './json.js';
 import { check, checkBucket, queryOf } from './options.js';
 import { countdown } from './time.js';
 import { Entry, base64, bytesOf, encode, newIdempotencyKey } from './values.js';
@@ -17,7 +17,8 @@ import { Entry, base64, bytesOf, encode, newIdempotencyKey } from './values.js';
 /**
  * An operation does what the method of Bucket with its name does.
  * @typedef {(Change | {op: 'get'}) & import('./options.js').Content
- *   & {bucket: string, key: import('./values.js').Key, context?: string, ifAbsent?: boolean, idempotencyKey?: string}} Operation
+ *   & {bucket: string, key: import('./values.js').Key, context?: string, ifAbsent?: boolean, idempotencyKey?: string}
+ *   & {keepTtl?: boolean}} Operation
  */
 
 /**
@@ -29,7 +30,7 @@ import { Entry, base64, bytesOf, encode, newIdempotencyKey } from './values.js';
  */
 
 /**
- * @param {import('./call.js').Caller} caller
+ * @param {import('./caller.js').Caller} caller
  * @param {Operation[]} operations
  * @param {import('./options.js').WriteOptions} options
  * @returns {Promise<Result[]>}
@@ -77,17 +78,12 @@ class Step {
    * @param {boolean} repeats an earlier call may have done the operation
    */
   constructor(operation, since, repeats) {
-    checkBucket(operation.bucket);
-    const key = base64(operation.key);
     this.operation = operation;
-    this.id = `${operation.bucket}/${key}`;
+    this.id = `${operation.bucket}/${base64(operation.key)}`;
     this.writes = operation.op !== 'get';
     this.since = since;
     this.idempotencyKey = this.writes ? operation.idempotencyKey || newIdempotencyKey() : undefined;
-    this.line = stringify({
-      bucket: operation.bucket, key, key_encoding: 'base64', idempotency_key: this.idempotencyKey, context: operation.context || undefined,
-      if_none_match: operation.ifAbsent ? '*' : undefined, ...fieldsOf(operation),
-    }) + '\n';
+    this.line = lineOf(operation, this.idempotencyKey);
     this.unsure = this.writes && repeats; // an attempt may have had an effect
     this.failedAtNode = false; // another node may do better
     /** @type {Result} */
@@ -111,7 +107,7 @@ class Step {
     const entry = new Entry(key, doc);
     this.failedAtNode = !this.writes && entry.degraded;
     const { etag, context, fence, degraded } = entry;
-    const written = { etag, context, siblings: doc.sibling_count ?? 0, fence, degraded };
+    const written = serializable({ etag, context, siblings: doc.sibling_count ?? 0, fence, degraded });
     if (op === 'get') this.result = { entry: entry.siblings.length > 0 ? entry : null };
     else this.result = op === 'add' ? { written, count: Number(doc.value ?? 0) } : { written };
   }
@@ -121,13 +117,28 @@ class Step {
   }
 }
 
+/**
+ * Checks an operation, and returns its line.
+ * @param {Operation} operation
+ * @param {string} [idempotencyKey]
+ * @param {Date} [expires]
+ */
+export function lineOf(operation, idempotencyKey, expires) {
+  const { bucket, key, context, ifAbsent, keepTtl } = operation;
+  checkBucket(bucket);
+  return stringify({
+    bucket, key: base64(key), key_encoding: 'base64', idempotency_key: idempotencyKey, context: context || undefined,
+    if_none_match: ifAbsent ? '*' : undefined, keepttl: keepTtl, expires, ...fieldsOf(operation),
+  }) + '\n';
+}
+
 const FIELDS = {
   get: [],
-  put: ['value', 'context', 'ifAbsent', 'contentType', 'contentEncoding', 'idempotencyKey'],
+  put: ['value', 'context', 'ifAbsent', 'contentType', 'contentEncoding', 'keepTtl', 'idempotencyKey'],
   delete: ['context', 'idempotencyKey'],
-  add: ['n', 'min', 'max', 'idempotencyKey'],
-  changeSet: ['add', 'remove', 'idempotencyKey'],
-  patch: ['patch', 'idempotencyKey'],
+  add: ['n', 'min', 'max', 'keepTtl', 'idempotencyKey'],
+  changeSet: ['add', 'remove', 'keepTtl', 'idempotencyKey'],
+  patch: ['patch', 'keepTtl', 'idempotencyKey'],
 };
 
 /** @param {Operation} o */

@@ -2,8 +2,8 @@
 
 import { Attempt, LATE, LEFT } from './attempt.js';
 import { DunlinError, OutcomeUnknown, PreconditionFailed, Unavailable, isBusy } from './errors.js';
-import { DOUBTED, GOOD, Pool, SILENT } from './pool.js';
-import { Scope, now, sleep } from './time.js';
+import { DOUBTED, GOOD, SILENT } from './pool.js';
+import { now, sleep } from './time.js';
 
 const MOST_ATTEMPTS = 5;
 const FIRST_GAP = 50; // between two attempts
@@ -14,15 +14,14 @@ const WORK = 6000; // a node's default timeout, and a second
 const PAUSE = 5000; // within an answer
 const LONGEST_WORK = 65000;
 const UPLOAD_PER_SECOND = 64 * 1024; // bytes
-const DEFAULT_DEADLINE = 30000;
+export const DEFAULT_DEADLINE = 30000;
 
-const BUDGET = 100; // tokens; a retry costs one (rule 8)
-const TIME_UP = 'the time is over';
+export const TIME_UP = 'the time is over';
 
 /**
  * @typedef {object} CallOptions
  * @property {AbortSignal} [signal] ends the call with the signal's reason, or with OutcomeUnknown if a write may have been sent
- * @property {number} [timeoutMs] for the whole call. Without it, an answer must begin within 30 s
+ * @property {number} [timeoutMs] for the whole call. Without it, an answer must begin within 30 s after the call has left the queue
  */
 
 /**
@@ -40,77 +39,20 @@ const TIME_UP = 'the time is over';
  * @property {number} [wait] how long the node may wait for a change
  * @property {number} [work] how long the node may be silent otherwise, if that is more than usual
  * @property {number} [patience] bounds each attempt more tightly, and lifts the budget
+ * @property {boolean} [urgent] it keeps or releases a lock, so it does not wait behind other calls
+ * @property {AbortSignal} [withdraw] ends the call only while it is in the queue
+ * @property {boolean} [probe] it is not about keys, so a cut-off node would answer it
+ * @property {boolean} [oneLine] it is a batch whose only result counts as the answer
+ * @property {import('./session.js').Session} [session] in place of the client's
  */
 
 /** @typedef {import('./attempt.js').Answer & {unsure: boolean}} Answer unsure: an earlier attempt may have had an effect */
 
-/** What all calls of one client share. */
-export class Caller {
+export class Call {
   /**
-   * @param {string[]} urls
-   * @param {(url: string, init: RequestInit) => Promise<Response>} fetch
-   * @param {import('./session.js').Session} [session]
-   */
-  constructor(urls, fetch, session) {
-    this.open = new Scope();
-    this.pool = new Pool(urls, fetch, this.open.signal);
-    this.session = session;
-    /** @type {Map<string, string>} a recent version of the strong keys that were used lately, by path */
-    this.versions = new Map();
-    this.spent = 0; // of the budget
-    this.refilled = now();
-  }
-
-  /**
-   * Sends a request until a node answers it for good, or the attempts, the budget or the time are used up.
+   * @param {import('./caller.js').Caller} caller
    * @param {Request} request
-   * @param {CallOptions} options
-   * @returns {Promise<Answer>}
-   */
-  async send(request, { signal, timeoutMs }) {
-    if (timeoutMs !== undefined && (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs))) throw new TypeError('timeoutMs is no number');
-    new Headers(request.headers); // throws now, since a failure of fetch would look like one of the node
-    const scope = new Scope(signal, this.open.signal).limit(timeoutMs ?? Infinity, TIME_UP);
-    if (timeoutMs !== undefined && timeoutMs <= 0) scope.abort(TIME_UP);
-    const call = () => new Call(this, request, scope.signal, timeoutMs).run();
-    try {
-      const answer = await call();
-      const cutOff = request.method === 'GET' && answer.headers.has('Dunlin-Degraded');
-      return cutOff && this.moveOn(answer.node, request) ? await call().catch(() => answer) : answer;
-    } finally {
-      scope.end();
-    }
-  }
-
-  /**
-   * Avoids a node that has done only a part of a request, and reports whether another node should get it.
-   * @param {import('./pool.js').Node} node
-   * @param {Request} request
-   */
-  moveOn(node, request) {
-    node.fail(DOUBTED);
-    return !request.once && this.pool.hasSpare(node);
-  }
-
-  /** Takes the token for one retry, and reports whether there was one. Each second returns one token. */
-  spend() {
-    this.spent = Math.max(this.spent - (now() - this.refilled) / 1000, 0);
-    this.refilled = now();
-    if (this.spent + 1 > BUDGET) return false;
-    this.spent++;
-    return true;
-  }
-
-  reward() {
-    this.spent = Math.max(this.spent - 0.1, 0);
-  }
-}
-
-class Call {
-  /**
-   * @param {Caller} caller
-   * @param {Request} request
-   * @param {AbortSignal} signal
+   * @param {import('./time.js').Scope} signal
    * @param {number} [timeoutMs] the signal enforces it
    */
   constructor(caller, request, signal, timeoutMs) {
@@ -121,6 +63,8 @@ class Call {
     this.upload = Math.floor((request.body?.length ?? 0) / UPLOAD_PER_SECOND) * 1000;
     /** For the first byte of an answer. */
     this.deadline = this.began + (timeoutMs ?? (request.once ? Infinity : DEFAULT_DEADLINE + (request.wait ?? 0) + this.upload));
+    this.ownDeadline = timeoutMs !== undefined;
+    this.reconnected = false; // after a stale connection
     this.attempts = 0;
     this.misses = 0; // attempts that have missed a limit
     this.left = false; // an attempt has left its node. A second such failure suggests a slow cluster
@@ -131,20 +75,27 @@ class Call {
 
   async run() {
     const { caller, request, signal } = this;
-    for (let node = await this.nextNode(); node; node = await this.nextNode(node)) {
+    for (let node = await this.nextNode(); node;) {
+      if (this.attempts === 0) this.leaveTime();
       const attempt = new Attempt(caller, node, request, this.plan(), signal);
       const result = await attempt.run();
       this.attempts++;
+      if (!(result instanceof Unavailable)) caller.answered = now();
       if (!(result instanceof DunlinError)) {
         node.served();
         caller.reward();
-        return { ...result, unsure: this.unsure };
+        return Object.assign(result, { unsure: this.unsure });
       }
       // In a strong bucket, the 412 of a retry holds for all attempts.
       this.unsure = !(attempt.strong && result instanceof PreconditionFailed) && (this.unsure || !attempt.harmless);
-      if (!(result instanceof Unavailable)) throw this.doubt(result);
+      if (!(result instanceof Unavailable)) throw doubt(request, this.unsure, result);
       this.failures.delete(node);
       this.failures.set(node, result);
+      if (attempt.stale && !this.reconnected && !request.once && this.attempts < MOST_ATTEMPTS) {
+        this.reconnected = true;
+        this.leaveTime();
+        continue;
+      }
       if (signal.aborted || now() >= this.deadline) {
         // Otherwise calls with short deadlines would never find out that the node is silent.
         if (caller.pool.nodes.length > 1 && (signal.reason === TIME_UP || signal.reason?.name === 'TimeoutError')) caller.pool.probe(node);
@@ -154,8 +105,14 @@ class Call {
       if (this.attempts === MOST_ATTEMPTS || (request.once && !attempt.harmless)) break;
       await sleep(Math.min(FIRST_GAP * 1.5 ** (this.attempts - 1), LONGEST_GAP) * (0.5 + Math.random()), signal);
       if (addsLoad && !request.patience && !caller.pool.hasSpare(node) && !caller.spend()) break;
+      node = await this.nextNode(node);
     }
-    throw this.doubt(signal.aborted && signal.reason !== TIME_UP ? signal.reason : this.unavailable());
+    throw doubt(request, this.unsure, signal.aborted && signal.reason !== TIME_UP ? signal.reason : this.unavailable());
+  }
+
+  /** Moves the default deadline so that it allows an attempt. The process may have been paused since the call began. */
+  leaveTime() {
+    if (!this.ownDeadline) this.deadline = Math.max(this.deadline, now() + WORK);
   }
 
   /**
@@ -220,13 +177,14 @@ class Call {
     if (this.signal.aborted) reasons.unshift(TIME_UP);
     return new Unavailable(reasons.join('; '), { problem: failures[0]?.problem });
   }
+}
 
-  /**
-   * Turns the error of a write into OutcomeUnknown if any attempt may have had an effect (rule 6).
-   * @param {unknown} error
-   */
-  doubt(error) {
-    const { writes, headers, since } = this.request;
-    return writes && this.unsure ? new OutcomeUnknown(error, { idempotencyKey: headers?.['Idempotency-Key'], since }) : error;
-  }
+/**
+ * Turns the error of a write into OutcomeUnknown if any attempt may have had an effect (rule 6).
+ * @param {Request} request
+ * @param {boolean | undefined} unsure
+ * @param {unknown} error
+ */
+export function doubt({ writes, headers, since }, unsure, error) {
+  return writes && unsure ? new OutcomeUnknown(error, { idempotencyKey: headers?.['Idempotency-Key'], since }) : error;
 }

@@ -56,6 +56,10 @@ export class OutcomeUnknown extends DunlinError {
   }
 }
 
+// A minifier renames classes, but not the keys of an object.
+const classes = { DunlinError, Unavailable, PreconditionFailed, Forbidden, Siblings, Locked, LockLost, OutcomeUnknown };
+for (const [name, type] of Object.entries(classes)) Object.defineProperty(type, 'name', { value: name });
+
 /** @param {unknown} error */
 export const messageOf = (error) => (error instanceof Error ? error.message : String(error));
 

@@ -77,7 +77,7 @@ export async function* watchKey(target, options) {
 }
 
 /**
- * @param {import('./call.js').Caller} caller
+ * @param {import('./caller.js').Caller} caller
  * @param {string} bucket
  * @param {FollowOptions & {cursor?: string, prefix?: import('./values.js').Key, pageSize?: number}} options
  * @returns {AsyncGenerator<Page, void>}

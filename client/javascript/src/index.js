@@ -1,5 +1,6 @@
 export { Dunlin } from './client.js';
 export { Bucket } from './bucket.js';
+export { stringify } from './json.js';
 export { Session } from './session.js';
 export { Entry, Value } from './values.js';
 export { DunlinError, Forbidden, LockLost, Locked, OutcomeUnknown, PreconditionFailed, Siblings, Unavailable } from './errors.js';
@@ -10,6 +11,12 @@ export { DunlinError, Forbidden, LockLost, Locked, OutcomeUnknown, PreconditionF
 /** @typedef {import('./options.js').WriteOptions} WriteOptions */
 /** @typedef {import('./options.js').PutOptions} PutOptions */
 /** @typedef {import('./options.js').RangeOptions} RangeOptions */
+/** @typedef {import('./options.js').GetOptions} GetOptions */
+/** @typedef {import('./options.js').UpdateOptions} UpdateOptions */
+/** @typedef {import('./options.js').ChangeOptions} ChangeOptions */
+/** @typedef {import('./options.js').AddOptions} AddOptions */
+/** @typedef {import('./options.js').BucketOptions} BucketOptions */
+/** @typedef {import('./admin.js').Properties} Properties */
 /** @typedef {import('./values.js').Key} Key */
 /** @typedef {import('./values.js').Input} Input */
 /** @typedef {import('./keys.js').Written} Written */

@@ -38,3 +38,15 @@ export function stringify(value) {
   if (text === undefined) throw new TypeError(`JSON cannot hold a value of the type ${typeof value}`);
   return mark ? text.replace(new RegExp(`"${mark}(-?\\d+)"`, 'g'), '$1') : text;
 }
+
+/**
+ * Lets JSON.stringify take a result whose fence is a bigint. A fence is below 2^53, so a number holds it exactly.
+ * @template {{fence?: bigint}} T
+ * @param {T} result
+ */
+export const serializable = (result) => (result.fence === undefined ? result : Object.defineProperty(result, 'toJSON', { value: toJSON }));
+
+/** @this {{fence?: bigint}} */
+function toJSON() {
+  return { ...this, fence: this.fence === undefined ? undefined : Number(this.fence) };
+}

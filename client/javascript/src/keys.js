@@ -1,16 +1,19 @@
 // The requests about one key, on which buckets, watches and locks build.
 
-import { runBatch } from './batch.js';
-import { DunlinError } from './errors.js';
-import { given, queryOf } from './options.js';
-import { Entry, encode, escape, etagOf, newIdempotencyKey, remember } from './values.js';
+import { lineOf, runBatch } from './batch.js';
+import { DunlinError, OutcomeUnknown } from './errors.js';
+import { headersOf } from './exchange.js';
+import { serializable } from './json.js';
+import { queryOf } from './options.js';
+import { Entry, bytesOf, encode, escape, etagOf, newIdempotencyKey, remember } from './values.js';
 
 const OBJECT = 'application/vnd.dunlin.object+json'; // values come inside JSON, so fetch unpacks none
 const MOST_VERSIONS = 4096;
 
 /** @typedef {import('./values.js').Key} Key */
 /** @typedef {import('./batch.js').Change} Change */
-/** @typedef {import('./options.js').PutOptions & {patience?: number}} Options */
+/** @typedef {Pick<import('./call.js').Request, 'patience' | 'urgent' | 'withdraw'>} Pace */
+/** @typedef {import('./options.js').PutOptions & Pace & {returnBody?: boolean}} Options */
 
 /**
  * @typedef {object} Written
@@ -19,12 +22,13 @@ const MOST_VERSIONS = 4096;
  * @property {number} siblings how many values the key has, if that is more than one; else 0
  * @property {bigint | undefined} fence of a key in a strong bucket
  * @property {boolean} degraded too few replicas answered, so a value that only the others hold may outlast the write
+ * @property {Entry} [entry] with returnBody: the key after the write
  */
 
 /** One key of one bucket. */
 export class Target {
   /**
-   * @param {import('./call.js').Caller} caller
+   * @param {import('./caller.js').Caller} caller
    * @param {string} bucket
    * @param {Key} key
    */
@@ -50,14 +54,25 @@ export class Target {
    * @returns {Promise<{entry: Entry, strong: boolean, tag?: string, unchanged: boolean}>} tag: the ETag as it came
    */
   async read(options) {
-    const { wait, unless, patience } = options;
+    const { wait, unless, patience, urgent, session } = options;
     const { status, headers, json, node } = await this.caller.send({
-      method: 'GET', path: this.path, query: queryOf(options), headers: given({ Accept: OBJECT, 'If-None-Match': unless }), wait, patience,
+      method: 'GET', path: this.path, query: queryOf(options), headers: headersOf({ Accept: OBJECT, 'If-None-Match': unless }),
+      wait, patience, urgent, session,
     }, options);
     if (status !== 304 && !Array.isArray(json?.values)) throw new DunlinError(`${node.url}: the answer is not that of a node of Dunlin`);
     const tag = headers.get('ETag') ?? undefined;
-    const entry = new Entry(this.key, { ...json, etag: tag, fence: headers.get('Dunlin-Fence'), degraded: headers.has('Dunlin-Degraded') });
-    return { entry, strong: this.note(headers), tag, unchanged: status === 304 };
+    return { entry: this.entryOf(json, headers), strong: this.note(headers), tag, unchanged: status === 304 };
+  }
+
+  /**
+   * @param {any} json
+   * @param {import('./exchange.js').HeaderMap} headers
+   */
+  entryOf(json, headers) {
+    return new Entry(this.key, {
+      values: json?.values, context: json?.context,
+      etag: headers.get('ETag'), fence: headers.get('Dunlin-Fence'), degraded: headers.has('Dunlin-Degraded'),
+    });
   }
 
   /**
@@ -77,15 +92,17 @@ export class Target {
   async write(change, options) {
     if (this.dots) {
       if (options.ifMatch !== undefined) this.refuseDots('ifMatch');
+      if (options.returnBody) this.refuseDots('count or returnBody');
       const { written, count = 0 } = await this.inBatch(change, options);
       return { written: /** @type {Written} */ (written), count };
     }
     if (options.ifMatch !== undefined && !options.ifMatch) throw new TypeError('ifMatch is empty; use ifAbsent for a key without a value');
     const { method, query, body, type } = requestOf(change, options);
+    const { patience, urgent, withdraw, session, returnBody } = options;
     const { headers, json } = await this.caller.send({
-      method, body, path: this.path, query: { ...queryOf(options), ...query }, writes: true, patience: options.patience,
-      unsure: options.since !== undefined, since: this.since(options),
-      headers: given({
+      method, body, path: this.path, query: { ...queryOf(options), returnbody: returnBody || undefined, ...query }, writes: true,
+      patience, urgent, withdraw, session, unsure: options.since !== undefined, since: this.since(options),
+      headers: headersOf({
         Accept: OBJECT, 'Content-Type': options.contentType ?? type, 'Content-Encoding': options.contentEncoding,
         'Idempotency-Key': options.idempotencyKey || newIdempotencyKey(), 'Dunlin-Context': options.context,
         'If-Match': options.ifMatch, 'If-None-Match': options.ifAbsent && '*',
@@ -93,11 +110,34 @@ export class Target {
     }, options);
     this.note(headers);
     const fence = headers.get('Dunlin-Fence');
+    /** @type {Written} */
     const written = {
       etag: etagOf(headers.get('ETag')), context: headers.get('Dunlin-Context') ?? '', siblings: Number(headers.get('Dunlin-Siblings')),
       fence: fence ? BigInt(fence) : undefined, degraded: headers.has('Dunlin-Degraded'),
     };
-    return { written, count: Number(json?.values?.[0]?.value ?? 0) };
+    if (returnBody) written.entry = this.entryOf(json, headers);
+    return { written: serializable(written), count: Number(json?.values?.[0]?.value ?? 0) };
+  }
+
+  /**
+   * Like a put with a context, for a value that expires at a given time. Only the line of a batch can name that time.
+   * @param {import('./values.js').Input} value
+   * @param {Date} expires
+   * @param {Options & {context: string}} options
+   * @returns {Promise<Written>}
+   */
+  async putUntil(value, expires, options) {
+    const { r, w, sloppy, context, contentType, contentEncoding } = options;
+    const id = newIdempotencyKey();
+    const line = lineOf({ op: 'put', bucket: this.bucket, key: this.key, value, context, contentType, contentEncoding }, id, expires);
+    const { json } = await this.caller.send({
+      method: 'POST', path: '/batch', query: { r, w, sloppy, returnbody: true }, // a result without the body has no ETag
+      headers: { 'Content-Type': 'application/x-ndjson' }, body: bytesOf(line), writes: true, oneLine: true, since: '0',
+    }, options).catch((error) => Promise.reject(error instanceof OutcomeUnknown ? Object.assign(error, { idempotencyKey: id }) : error));
+    const siblings = json.sibling_count ?? 0;
+    // The caller does not see the other siblings, so it must not get an ETag or a context that covers them.
+    const seen = siblings > 1 ? { etag: undefined, context } : { etag: etagOf(json.etag), context: json.context ?? '' };
+    return { ...seen, siblings, fence: undefined, degraded: Boolean(json.degraded) };
   }
 
   /**
@@ -105,6 +145,7 @@ export class Target {
    * @param {Options} options
    */
   async inBatch(change, options) {
+    if (options.session) this.refuseDots('a session');
     const { context, ifAbsent, contentType, contentEncoding, idempotencyKey } = options;
     const operation = { ...change, bucket: this.bucket, key: this.key, context, ifAbsent, contentType, contentEncoding, idempotencyKey };
     const [result] = await runBatch(this.caller, [operation], options);
@@ -115,7 +156,7 @@ export class Target {
   /**
    * Remembers the version of a strong key, and reports whether the key is strong. The later the version that a retry names as
    * since, the less of the key's history a node needs to recognise the retry.
-   * @param {Headers} headers
+   * @param {import('./exchange.js').HeaderMap} headers
    */
   note(headers) {
     const strong = headers.get('Dunlin-Consistency') === 'strong';

@@ -1,18 +1,16 @@
-// A lock is a key of a strong bucket with a ttl. Its value and its steps are those of the Go client, so both can share a lock.
+// Work under a lock.
 
-import { DunlinError, LockLost, Locked, OutcomeUnknown, PreconditionFailed, Unavailable, hasType, messageOf, problemOf } from './errors.js';
-import { Scope, now, onAbort, sleep } from './time.js';
+import { LockLost, messageOf } from './errors.js';
+import { serializable } from './json.js';
+import { DONE, Lease, TIME_UP, heldBy } from './lease.js';
+import { Scope, now, within } from './time.js';
 import { randomText } from './values.js';
+import { Waiters } from './waiters.js';
 
 const DEFAULT_TTL = 30000;
 const LEAST_TTL = 1000;
-const WAIT = 30000; // of one request that waits for a release
 const RELEASE_LIMIT = 10000;
-const ABANDON_LIMIT = 2000; // of each of the two steps after an abort: the write in flight, and its removal
-
-// Reasons of aborts.
-const TIME_UP = 'the time for taking the lock is over';
-const DONE = 'the work is done';
+const LAST_TRY_LIMIT = 1000; // for a waiter whose time has ended before its turn
 
 /**
  * @typedef {object} LockOptions
@@ -39,9 +37,9 @@ export async function withLock(target, work, { ttlMs = DEFAULT_TTL, holder = 'ja
   target.refuseDots('a lock');
   if (!(Number.isFinite(ttlMs) && ttlMs >= LEAST_TTL)) throw new RangeError(`the ttlMs of a lock is ${ttlMs}; use at least ${LEAST_TTL}`);
   const lease = new Lease(target, `${holder} ${randomText()}`, ttlMs);
-  const taking = new Scope(signal, target.caller.open.signal).limit(timeoutMs, TIME_UP);
+  const taking = new Scope(signal, target.caller.open).limit(timeoutMs, TIME_UP);
   try {
-    await lease.acquire(wait, taking.signal);
+    await (wait ? acquireInTurn(lease, holder, taking, signal) : lease.acquire(taking.signal));
   } catch (error) {
     await lease.abandon();
     throw error;
@@ -50,12 +48,13 @@ export async function withLock(target, work, { ttlMs = DEFAULT_TTL, holder = 'ja
   }
 
   const working = new Scope(signal);
-  const keeping = new Scope(target.caller.open.signal);
+  const keeping = new Scope(target.caller.open);
   const kept = lease.keep(keeping.signal).then((lost) => {
     if (lost) working.abort(lost);
     return lost;
   });
-  const [outcome] = await Promise.allSettled([(async () => work({ fence: lease.fence, signal: working.signal }))()]);
+  const lock = serializable({ fence: lease.fence, signal: working.signal });
+  const [outcome] = await Promise.allSettled([(async () => work(lock))()]);
   keeping.abort(DONE);
   const lost = await kept;
   working.end();
@@ -74,205 +73,30 @@ export async function withLock(target, work, { ttlMs = DEFAULT_TTL, holder = 'ja
 }
 
 /**
- * The name in the value of a lock.
- * @param {import('./values.js').Entry} entry
+ * Waits behind the client's other waiters, and then for the lock. The turn passes on as soon as the lock is taken, so the next waiter
+ * notices if the key expires or is deleted while its holder still works.
+ * @param {Lease} lease
+ * @param {string} holder
+ * @param {Scope} taking
+ * @param {AbortSignal} [signal] the caller's
  */
-export const holderOf = (entry) => new TextDecoder().decode(entry.bytes()).replace(/ [A-Z2-7]{26,}$/, '');
-
-/**
- * @template T
- * @param {number} ms
- * @param {(signal: AbortSignal) => Promise<T>} action
- * @param {AbortSignal} [signal]
- */
-async function within(ms, action, signal) {
-  const scope = new Scope(signal).limit(ms);
+async function acquireInTurn(lease, holder, taking, signal) {
+  const { caller, path } = lease.target;
+  const waiters = Waiters.join(caller.waiters, path);
+  if (!(await waiters.turn.enter(taking))) {
+    waiters.quit();
+    if (taking.reason !== TIME_UP) throw taking.reason;
+    const lastTry = new Scope(signal, caller.open).limit(LAST_TRY_LIMIT, TIME_UP);
+    return lease.acquire(lastTry.signal).finally(() => lastTry.end());
+  }
   try {
-    return await action(scope.signal);
+    await lease.acquire(taking.signal, waiters);
+    waiters.held = heldBy(holder);
+  } catch (error) {
+    if (!taking.aborted) waiters.disband();
+    throw error;
   } finally {
-    scope.end();
-  }
-}
-
-/**
- * Whether the answer leaves open if a write of this holder has taken effect. A read of the key can tell.
- * @param {unknown} error
- */
-const needsRead = (error) => problemOf(error)?.status === 412 || hasType(problemOf(error), 'retry-forgotten');
-
-/** The key of a lock, as one holder knows it. */
-class Lease {
-  /**
-   * @param {import('./keys.js').Target} target
-   * @param {string} value unique, so a read tells whether a write with an unknown outcome has taken effect
-   * @param {number} ttl
-   */
-  constructor(target, value, ttl) {
-    this.target = target;
-    this.value = value;
-    this.ttl = ttl;
-    this.options = { strong: true, patience: Math.max(ttl / 6, 1000) }; // a node that hangs must leave time to ask another
-    /** @type {string | undefined} of the key, while it is held */
-    this.etag = undefined;
-    this.fence = BigInt(0);
-    this.since = 0; // the start of the last acknowledged write, from which the ttl counts at the earliest
-    this.doubtful = false; // an attempt to take the lock may have written the key
-  }
-
-  deadline() {
-    return this.since + this.ttl * 0.9;
-  }
-
-  /**
-   * Takes the lock. Once it has found the lock held, it outlasts failures that may pass.
-   * @param {boolean} wait
-   * @param {AbortSignal} signal
-   */
-  async acquire(wait, signal) {
-    /** @type {unknown} */
-    let last;
-    while (!signal.aborted) {
-      try {
-        await this.take(signal);
-        if (!signal.aborted) return;
-      } catch (error) {
-        const passes = last && (error instanceof Unavailable || error instanceof OutcomeUnknown);
-        if (!signal.aborted && !passes && !(wait && error instanceof Locked)) throw error;
-        last = error;
-        await (error instanceof Locked ? this.awaitRelease(signal) : sleep(1000, signal));
-      }
-    }
-    if (signal.reason !== TIME_UP) throw signal.reason;
-    throw last instanceof Locked ? last : new Unavailable(TIME_UP, { cause: last });
-  }
-
-  /**
-   * Makes one attempt to create the key. After an abort, it still waits briefly for the answer: a write that is cut off could
-   * arrive after abandon has looked for it.
-   * @param {AbortSignal} signal
-   */
-  async take(signal) {
-    const lingering = new Scope();
-    const unlink = onAbort(signal, () => lingering.limit(ABANDON_LIMIT));
-    this.etag = undefined;
-    try {
-      do await this.store(lingering.signal);
-      while (!signal.aborted && now() - this.since > this.ttl / 2); // the answer was slow, so little may be left of the ttl
-    } catch (error) {
-      this.doubtful = this.doubtful || error instanceof OutcomeUnknown || this.etag !== undefined;
-      throw error;
-    } finally {
-      unlink();
-      lingering.end();
-    }
-  }
-
-  /** Removes the key if a failed acquire has left it behind. If that fails, the key expires. */
-  async abandon() {
-    if (!this.etag && !this.doubtful) return;
-    await within(ABANDON_LIMIT, async (limit) => {
-      if (this.etag || (await this.refresh(limit))) await this.release(limit);
-    }).catch(() => {});
-  }
-
-  /**
-   * Returns when the key has no value, or when it is time to look again.
-   * @param {AbortSignal} signal
-   */
-  async awaitRelease(signal) {
-    const began = now();
-    const options = { strong: true, unless: '*', wait: WAIT, timeoutMs: WAIT + this.options.patience, signal };
-    const free = await this.target.read(options).then(({ unchanged }) => !unchanged, () => false);
-    if (!free) await sleep(began + 1000 - now(), signal); // the node may have too many waiters
-  }
-
-  /**
-   * Renews the lock whenever a third of its ttl has passed, until the signal aborts.
-   * @param {AbortSignal} signal
-   * @returns {Promise<LockLost | undefined>}
-   */
-  async keep(signal) {
-    try {
-      for (;;) {
-        await sleep(this.since + this.ttl / 3 - now(), signal);
-        signal.throwIfAborted();
-        await within(this.deadline() - now(), (limit) => this.renew(limit), signal);
-      }
-    } catch (error) {
-      if (error instanceof Locked) return new LockLost('the lock was lost: its key has expired, or was deleted or overwritten');
-      return signal.reason === DONE ? undefined : new LockLost(`the lock could not be renewed in time: ${messageOf(error)}`);
-    }
-  }
-
-  /** @param {AbortSignal} signal */
-  async renew(signal) {
-    for (;;) {
-      try {
-        return await this.store(signal);
-      } catch (error) {
-        if (error instanceof Locked) throw error;
-        await sleep(50, signal);
-        if (signal.aborted) throw error;
-      }
-    }
-  }
-
-  /**
-   * Creates the key, or renews it if it is held. Throws Locked if the key is not, or did not stay, this holder's.
-   * @param {AbortSignal} signal
-   */
-  async store(signal) {
-    for (;;) {
-      const began = now();
-      const options = { ...this.options, ttlMs: this.ttl, ifMatch: this.etag, ifAbsent: !this.etag, signal };
-      try {
-        const { etag, fence } = (await this.target.write({ op: 'put', value: this.value }, options)).written;
-        if (!etag || !fence) throw new DunlinError('the answer lacks the ETag or the Dunlin-Fence that a lock needs; a proxy may remove them');
-        this.etag = etag;
-        this.fence = fence;
-        this.since = began;
-        return;
-      } catch (error) {
-        if (!needsRead(error)) throw error;
-        this.doubtful = this.doubtful || error instanceof OutcomeUnknown;
-        // An absent key is free for a new attempt, unless the write has found it held, or it was this holder's.
-        if (!(await this.refresh(signal)) && (this.etag || error instanceof PreconditionFailed)) throw new Locked('the lock is held');
-      }
-    }
-  }
-
-  /**
-   * Reads the key, whose version a write with a lost answer may have changed. Reports whether the key has a value, and throws Locked
-   * if that is not this holder's.
-   * @param {AbortSignal} signal
-   */
-  async refresh(signal) {
-    const entry = await this.target.get({ ...this.options, signal });
-    if (!entry) return false;
-    if (new TextDecoder().decode(entry.bytes()) !== this.value || !entry.fence || (this.etag && entry.fence !== this.fence)) {
-      throw new Locked(`the lock is held by ${JSON.stringify(holderOf(entry).slice(0, 100))}`);
-    }
-    this.etag = entry.etag;
-    this.fence = entry.fence;
-    return true;
-  }
-
-  /**
-   * Deletes the key if it is still this holder's, and throws LockLost if it is not.
-   * @param {AbortSignal} signal
-   */
-  async release(signal) {
-    for (let deleted = false; ;) { // perhaps, by an attempt with an unknown outcome
-      try {
-        await this.target.write({ op: 'delete' }, { ...this.options, ifMatch: this.etag, signal });
-        return;
-      } catch (error) {
-        if (!needsRead(error)) throw error;
-        deleted = deleted || error instanceof OutcomeUnknown;
-      }
-      const ours = await this.refresh(signal).catch((error) => (error instanceof Locked ? false : Promise.reject(error)));
-      if (!ours && deleted) return;
-      if (!ours) throw new LockLost('the lock was lost: its key has expired, or was deleted or overwritten');
-    }
+    waiters.turn.leave();
+    waiters.quit();
   }
 }

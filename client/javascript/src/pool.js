@@ -1,5 +1,6 @@
 // The health of each node, and the choice among them. The numbers of the rules are those of ../../DESIGN.md.
 
+import { Broken } from './exchange.js';
 import { Scope, now, race } from './time.js';
 
 // What a client knows about a node. Requests go to the nodes with the highest health.
@@ -79,12 +80,12 @@ export class Node {
 export class Pool {
   /**
    * @param {string[]} urls
-   * @param {(url: string, init: RequestInit) => Promise<Response>} fetch
-   * @param {AbortSignal} closed
+   * @param {import('./transport.js').Transport} transport
+   * @param {Scope} closed
    */
-  constructor(urls, fetch, closed) {
+  constructor(urls, transport, closed) {
     this.nodes = urls.map((url) => new Node(url));
-    this.fetch = fetch;
+    this.transport = transport;
     this.closed = closed;
     this.turn = 0; // the node that a new call prefers
   }
@@ -123,14 +124,14 @@ export class Pool {
   /**
    * The node for an attempt. Probes first if a wrong choice would cost more than a retry (rule 2).
    * @param {Node[]} order
-   * @param {{writes?: boolean, once?: boolean}} request
-   * @param {AbortSignal} signal
+   * @param {{writes?: boolean, once?: boolean, probe?: boolean}} request
+   * @param {Scope} signal
    */
   async choose(order, request, signal) {
     const best = order[0];
     const known = request.writes ? now() - best.confirmed < FRESH_FOR : best.confirmed > -Infinity;
     // If the best node is avoided, order has begun the probes of all.
-    if (order.length === 1 || (!request.once && (known || best.health !== GOOD))) return best;
+    if (order.length === 1 || (!request.once && !request.probe && (known || best.health !== GOOD))) return best;
     return (await this.first(order, (node) => node.health === GOOD, signal)) ?? this.sorted(this.nodes.indexOf(best))[0];
   }
 
@@ -138,7 +139,7 @@ export class Pool {
    * Probes the nodes, each a little later than the one before, and returns the first that fits after its probe.
    * @param {Node[]} order
    * @param {(node: Node) => boolean} fits
-   * @param {AbortSignal} signal
+   * @param {Scope} signal
    */
   async first(order, fits, signal) {
     const left = [...order];
@@ -157,7 +158,7 @@ export class Pool {
   /**
    * Whether another node passes a probe.
    * @param {Node} node
-   * @param {AbortSignal} signal
+   * @param {Scope} signal
    */
   async anotherIsGood(node, signal) {
     const others = this.sorted(this.after(node)).filter((other) => other !== node);
@@ -197,13 +198,29 @@ export class Pool {
     return probe.done;
   }
 
-  /** @param {Node} node */
-  async ask(node) {
-    const scope = new Scope(this.closed).limit(PROBE_LIMIT);
+  /**
+   * Whether any node passes a new probe.
+   * @param {import('./call.js').CallOptions} options
+   */
+  async anyIsGood({ signal, timeoutMs = Infinity }) {
+    const scope = new Scope(signal).limit(timeoutMs);
+    const passes = async (/** @type {Node} */ node) => (await this.ask(node, scope)) === GOOD || Promise.reject();
+    const good = await Promise.any(this.nodes.map(passes)).catch(() => false);
+    scope.end();
+    signal?.throwIfAborted();
+    return good;
+  }
+
+  /**
+   * @param {Node} node
+   * @param {Scope} [signal]
+   */
+  async ask(node, signal) {
+    const scope = new Scope(this.closed, signal).limitAwake(PROBE_LIMIT, 'no answer to the probe');
+    const send = () => this.transport.send({ base: node.url, target: '/readyz?quorum=true', method: 'GET', scope });
     try {
-      const response = await this.fetch(`${node.url}/readyz?quorum=true`, { signal: scope.signal });
-      await response.arrayBuffer();
-      return response.status < 500 ? GOOD : WEAK; // a proxy may hide the path
+      const { status } = await send().catch((error) => (error instanceof Broken && error.stale ? send() : Promise.reject(error)));
+      return status < 500 ? GOOD : WEAK; // a proxy may hide the path
     } catch {
       return SILENT;
     } finally {

@@ -16,6 +16,11 @@ export class Session {
     return this.items.join(' ') || 'new';
   }
 
+  /** For the client: makes reads hear all replicas for an hour, to cover a write that the session cannot name. */
+  hearAll() {
+    if (!this.items.includes(HEAR_ALL)) this.items = [HEAR_ALL, ...this.items];
+  }
+
   /**
    * For the client: applies the difference between the sessions of a request and of its answer. What other answers have changed
    * meanwhile stays.

@@ -1,10 +1,15 @@
 // Keys and values, and their forms in URLs and in JSON.
 
 import { Siblings } from './errors.js';
-import { parse, stringify } from './json.js';
+import { parse, serializable, stringify } from './json.js';
 
 /** @typedef {string | Uint8Array} Key A key that is not UTF-8 comes back as bytes, any other as a string. */
 /** @typedef {string | ArrayBufferView | ArrayBuffer | {json: unknown}} Input A value to store. */
+
+/**
+ * @template T
+ * @typedef {[T][T extends any ? 0 : never]} Stated T as the caller states it. TypeScript does not guess it from the use of a result.
+ */
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -32,7 +37,11 @@ export class Value {
     return typeof this.data === 'string' ? this.data : decoder.decode(this.data);
   }
 
-  /** Integers beyond ±(2^53 − 1) become bigints. */
+  /**
+   * Integers beyond ±(2^53 − 1) become bigints.
+   * @template [T=any]
+   * @returns {Stated<T>}
+   */
   json() {
     return parse(this.text());
   }
@@ -57,6 +66,7 @@ export class Entry {
     this.fence = doc.fence ? BigInt(doc.fence) : undefined;
     /** Too few replicas have answered, so newer values may be missing. */
     this.degraded = Boolean(doc.degraded);
+    serializable(this);
   }
 
   /** The only value. Throws Siblings if there are several. */
@@ -75,6 +85,10 @@ export class Entry {
     return this.value.text();
   }
 
+  /**
+   * @template [T=any]
+   * @returns {Stated<T>}
+   */
   json() {
     return this.value.json();
   }
@@ -99,6 +113,16 @@ export function encode(value) {
   throw new TypeError('a value is a string, bytes, or { json: anything }');
 }
 
+/** @param {Uint8Array} bytes */
+export function isJSON(bytes) {
+  try {
+    JSON.parse(decoder.decode(bytes));
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 /** @param {Key} data */
 export function bytesOf(data) {
   if (data instanceof Uint8Array) return data;
@@ -121,7 +145,10 @@ export const base64 = (data) => btoa(latin1(bytesOf(data)));
  * Percent-encodes a part of a URL.
  * @param {Key} data
  */
-export const escape = (data) => latin1(bytesOf(data)).replace(/[^\w.~-]/g, (c) => `%${c.charCodeAt(0).toString(16).padStart(2, '0')}`);
+export function escape(data) {
+  if (typeof data === 'string' && /^[\w.~-]*$/.test(data)) return data;
+  return latin1(bytesOf(data)).replace(/[^\w.~-]/g, (c) => `%${c.charCodeAt(0).toString(16).padStart(2, '0')}`);
+}
 
 /**
  * @param {string} text

@@ -145,3 +145,25 @@ test('a write has a UUID with the time of its first attempt, and says if it was 
   assert.ok(before <= time && time <= Date.now());
   assert.deepEqual(requests.map((r) => [r.headers['Idempotency-Key'], r.query.since]), [[key, undefined], [key, '0']]);
 });
+
+test('a handle gives its defaults to the calls that take them, and warns once of others', async (t) => {
+  const warn = t.mock.method(console, 'warn', () => {});
+  const w = world(t, (r) => (r.method === 'GET' ? absent() : stored()), ONE);
+  w.db.bucket('b', { ttl: 1 });
+  const bucket = w.db.bucket('b', { ttl: 1, ttlMs: 5, w: 3, maxStalenessMs: 200 });
+  await w.run(Promise.all([bucket.get('k'), bucket.get('k', { r: 2 }), bucket.put('k', 'v', { w: 1 }), bucket.delete('k')]));
+  const want = [{ max_staleness: '200ms' }, { r: '2' }, { w: '1', ttl: '5ms', replace: 'true' }, { w: '3' }];
+  assert.deepEqual([w.requests.map((r) => r.query), warn.mock.callCount()], [want, 1]);
+});
+
+test('configure asks until the change is in effect, or names the missing members', async (t) => {
+  const pending = () => answer(202, { bucket: 'b', missing: ['n3'] });
+  const w = world(t, (r) => [problem(409, 'membership'), pending(), answer(200, { bucket: 'b', type: 'set' })][r.nth] ?? pending(), ONE);
+  assert.equal((await w.run(w.db.configure('b', { type: 'set' }))).type, 'set');
+  await assert.rejects(w.run(w.db.configure('b', { type: 'set' })), { name: 'OutcomeUnknown', message: /n3 did not confirm/ });
+});
+
+test('ready needs one good node', async (t) => {
+  const w = world(t, assert.fail, { probe: (r) => (r.nth === 2 ? answer(200, {}) : problem(503, 'not-ready')) });
+  assert.deepEqual([await w.run(w.db.ready()), await w.run(w.db.ready())], [true, false]);
+});

@@ -82,3 +82,50 @@ test('an abort while the lock is taken removes the key', async (t) => {
   await assert.rejects(w.run(w.bucket.withLock('k', assert.fail, { signal: abort.signal })), { name: 'AbortError' });
   assert.deepEqual([w.key.value, w.key.version, w.timers.size], [undefined, 2, 0]);
 });
+
+test('the waiters of a client take turns, at a constant cost', async (t) => {
+  const w = locks(t);
+  const order = [];
+  const numbers = [...Array(40).keys()];
+  await w.run(Promise.all(numbers.map((i) => w.bucket.withLock('k', () => pause(100).then(() => order.push(i))))));
+  assert.deepEqual(order, numbers);
+  assert.ok(w.requests.length <= 3 * 40, `${w.requests.length} requests`);
+  assert.equal(w.db.caller.waiters.size, 0);
+});
+
+test('a waiter behind others keeps its limits, and learns the name of the holder', async (t) => {
+  const w = locks(t);
+  w.key.value = 'bob ABCDEFGHIJKLMNOPQRSTUVWXYZ';
+  const abort = new AbortController();
+  const first = w.bucket.withLock('k', assert.fail, { signal: abort.signal }).catch((error) => error.name);
+  const second = w.bucket.withLock('k', () => 'done');
+  await assert.rejects(w.run(w.bucket.withLock('k', assert.fail, { wait: false })), /held by "bob"$/);
+  await assert.rejects(w.run(w.bucket.withLock('k', assert.fail, { timeoutMs: 2500 })), /held by "bob"$/);
+  assert.equal(w.now(), 2500);
+  abort.abort();
+  w.key.value = undefined;
+  assert.deepEqual(await w.run(Promise.all([first, second])), ['AbortError', 'done']);
+});
+
+test('a holder whose key was deleted does not block the next waiter', async (t) => {
+  const w = locks(t);
+  w.bucket.withLock('k', silence);
+  setTimeout(() => (w.key.value = undefined), 500);
+  assert.equal(await w.run(w.bucket.withLock('k', w.now)), 1000);
+});
+
+test('waiters do not fail one after another when the cluster is down', async (t) => {
+  const w = locks(t, () => pause(1000).then(() => problem(503, 'not-ready')));
+  await w.run(Promise.all(Array.from({ length: 20 }, () => assert.rejects(w.bucket.withLock('k', assert.fail), { name: 'Unavailable' }))));
+  assert.ok(w.now() < 15000);
+});
+
+test('a full queue delays no renewal, and a lock that is aborted there is never written', async (t) => {
+  const w = locks(t, (r, run) => (r.path.endsWith('slow') ? pause(1500).then(() => absent()) : run()));
+  await w.run(w.bucket.withLock('k', async () => {
+    const reads = Array.from({ length: 100 }, () => w.bucket.get('slow'));
+    await assert.rejects(w.bucket.withLock('other', assert.fail, { timeoutMs: 100 }), { name: 'Unavailable' });
+    await Promise.all(reads);
+  }, { ttlMs: 1000 }));
+  assert.ok(!w.requests.some((r) => r.path.endsWith('other')));
+});

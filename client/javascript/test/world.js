@@ -26,7 +26,7 @@ export const broken = (cause = new Error('other side closed')) => Promise.reject
 
 /**
  * Makes a client whose requests go to serve, and its probes to probe. A request has node, method, path, query, headers, body,
- * signal, at and nth, which counts from 0.
+ * signal, at and nth, which counts from 0. block lets time pass in which no timer runs.
  */
 export function world(t, serve, { urls = URLS, probe = () => answer(200, {}), ...options } = {}) {
   let time = 0;
@@ -66,11 +66,11 @@ export function world(t, serve, { urls = URLS, probe = () => answer(200, {}), ..
       const [next] = [...timers].sort((a, b) => a.at - b.at);
       if (!next || time > 3600000) throw new Error('the call hangs');
       timers.delete(next);
-      time = next.at;
+      time = Math.max(time, next.at);
       next.action();
     }
   }
 
   const db = new Dunlin(urls, { ...options, fetch });
-  return { db, bucket: db.bucket('b'), run, requests, probes, timers, now: () => time };
+  return { db, bucket: db.bucket('b'), run, requests, probes, timers, now: () => time, block: (ms) => (time += ms) };
 }

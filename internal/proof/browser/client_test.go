@@ -7,9 +7,12 @@ import (
 	"net/url"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/chromedp/chromedp"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 
 //go:embed testdata/client.html
@@ -67,5 +70,53 @@ func TestTheJavaScriptClient(t *testing.T) {
 	}, "\n")
 	if got := strings.TrimSpace(b.text("#log")); got != want {
 		t.Errorf("the page shows\n%s\nwant:\n%s", got, want)
+	}
+}
+
+//go:embed testdata/watches.html
+var watchesPage string
+
+// All tabs share six connections to a node. Two tabs with three watches each must leave room for writes, which share one preflight.
+func TestWatchesOfTwoTabsLeaveConnections(t *testing.T) {
+	files := http.NewServeMux()
+	files.Handle("/", page(watchesPage))
+	files.Handle("/dunlindb/", http.StripPrefix("/dunlindb", http.FileServer(http.Dir("../../../client/javascript/src"))))
+	origin := site(t, files)
+	var reads, polls, preflights atomic.Int64
+	node := site(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		for _, name := range []string{"Allow-Origin", "Allow-Methods", "Allow-Headers"} {
+			w.Header().Set("Access-Control-"+name, "*")
+		}
+		switch {
+		case r.Method == http.MethodOptions:
+			preflights.Add(1)
+			w.Header().Set("Access-Control-Max-Age", "600")
+		case r.Method == http.MethodPut:
+			w.WriteHeader(http.StatusNoContent)
+		case r.URL.Query().Has("wait"):
+			polls.Add(1)
+			defer polls.Add(-1)
+			<-r.Context().Done()
+		default:
+			reads.Add(1)
+			w.Header().Set("Content-Type", "application/json")
+			fmt.Fprint(w, `{"values":[]}`)
+		}
+	}))
+
+	ctx := newBrowser(t)
+	var last *tab
+	for range 2 {
+		next, stop := chromedp.NewContext(ctx)
+		t.Cleanup(stop)
+		ctx, last = next, &tab{t, next, origin}
+		last.do(chromedp.Navigate(origin + "/?" + url.Values{"node": {node}}.Encode()))
+		last.await("#log", "watching")
+	}
+	poll.Eventually(t, patience, "four watches wait, and two ask again", func() bool { return polls.Load() == 4 && reads.Load() >= 8 })
+	last.do(chromedp.Click("#write"))
+	last.await("#log", "written")
+	if got := preflights.Load(); got != 1 {
+		t.Errorf("the puts of one key had %d preflights, want 1", got)
 	}
 }

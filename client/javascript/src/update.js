@@ -1,0 +1,167 @@
+// Writes that depend on a read of their key.
+
+import { DunlinError, OutcomeUnknown, PreconditionFailed, problemOf } from './errors.js';
+import { countdown, sleep } from './time.js';
+import { base64, encode, isJSON } from './values.js';
+
+const ROUNDS = 10; // after which siblings are left to the next update
+const MOST_EXPIRED = 20; // rounds in which one node still shows a value, and another finds that its expiry has passed
+const PAUSE = 5;
+const LONGEST_PAUSE = 250;
+
+/** @typedef {import('./keys.js').Target} Target */
+/** @typedef {import('./keys.js').Written} Written */
+/** @typedef {import('./values.js').Value} Value */
+/** @typedef {import('./values.js').Input} Input */
+/** @typedef {import('./options.js').UpdateOptions} UpdateOptions */
+/** @typedef {{entry: import('./values.js').Entry, strong: boolean}} Read */
+
+/**
+ * @param {Target} target
+ * @param {(siblings: Value[]) => Input | Promise<Input>} merge
+ * @param {UpdateOptions} options
+ */
+export async function update(target, merge, options) {
+  target.refuseDots('update');
+  const written = await rewrite(target, options, async (read, rest) => {
+    const siblings = [...read.entry.siblings]; // merge may change the array
+    const value = await merge(siblings);
+    return replace(target, read, value, { ...rest(), ...contentOf(value, siblings[0], options) }).catch(markOutdated);
+  });
+  return /** @type {Written} */ (written);
+}
+
+/**
+ * Sets the expiry of a key, and reports whether the key has a value.
+ * @param {Target} target
+ * @param {UpdateOptions} options
+ */
+export async function touch(target, options) {
+  target.refuseDots('touch');
+  return Boolean(await rewrite(target, options, async ({ entry, strong }, rest) => {
+    const { siblings, context, etag } = entry;
+    if (siblings.length === 0) return undefined;
+    const typed = !strong && !context;
+    if (typed) return (await target.write(emptyChange(entry.json()), { ...rest(), ifMatch: '*' }).catch(markOutdated)).written;
+    const equal = new Set(siblings.map((s) => base64(s.bytes()))).size === 1; // as after concurrent touches
+    const value = equal ? siblings[0] : entry.value;
+    const { contentType, contentEncoding } = value;
+    return replace(target, { entry, strong }, value.bytes(), { ...rest(), contentType, contentEncoding, ifMatch: etag })
+      .catch(markOutdated);
+  }));
+}
+
+/**
+ * @param {unknown} json the value of a counter, a set or a document
+ * @returns {import('./batch.js').Change} leaves that value, and concurrent changes of it, as they are
+ */
+function emptyChange(json) {
+  if (Array.isArray(json)) return { op: 'changeSet' };
+  return typeof json === 'object' ? { op: 'patch', patch: {} } : { op: 'add', n: 0 };
+}
+
+/** Wraps the refusal of a write whose read is out of date. An error of merge must not look like one. */
+class Outdated extends Error {}
+
+/**
+ * Reads and writes until a write stands alone.
+ * @param {Target} target
+ * @param {UpdateOptions} options
+ * @param {(read: Read, rest: () => UpdateOptions) => Promise<Written | undefined>} write undefined: there is nothing to write
+ */
+async function rewrite(target, options, write) {
+  const rest = countdown(options);
+  /** @type {Written | undefined} a write that is stored, but not alone */
+  let stored;
+  for (let round = 0; ; round++) {
+    try {
+      const written = await write(await target.read(forReading(rest())), rest);
+      if (!written || written.siblings < 2 || round >= ROUNDS) return written ?? stored;
+      stored = written;
+    } catch (error) {
+      // The write has taken effect, and only the merging of others' values has failed. The next update does that.
+      if (stored && (error instanceof DunlinError || options.signal?.aborted)) return stored;
+      if (!(error instanceof Outdated)) throw error;
+      if (stored && (round >= ROUNDS || refuses(error.cause, 'expires'))) return stored;
+      if (round >= MOST_EXPIRED && refuses(error.cause, 'expires')) throw error.cause;
+    }
+    const longest = Math.min(PAUSE * 2 ** round, stored ? Infinity : LONGEST_PAUSE);
+    await sleep(Math.min(Math.random() * longest, rest().timeoutMs ?? Infinity), options.signal); // writers that met do not meet again
+  }
+}
+
+/** @param {UpdateOptions} options */
+const forReading = ({ r, sloppy, strong, session, signal, timeoutMs }) => ({ r, sloppy, strong, session, signal, timeoutMs });
+
+/**
+ * Whether a node has refused a write because of this parameter, and no attempt has stored anything.
+ * @param {unknown} error
+ * @param {string} parameter
+ */
+const refuses = (error, parameter) => !(error instanceof OutcomeUnknown) && problemOf(error)?.parameter === parameter;
+
+/**
+ * @param {unknown} error of a write
+ * @returns {never}
+ */
+function markOutdated(error) {
+  const outdated = error instanceof PreconditionFailed || refuses(error, 'expires');
+  throw outdated ? new Outdated('the key has changed', { cause: /** @type {Error} */ (error) }) : error;
+}
+
+/**
+ * Stores a value in place of what a read has found.
+ * @param {Target} target
+ * @param {Read} read
+ * @param {Input} value
+ * @param {import('./options.js').PutOptions} options
+ */
+async function replace(target, { entry: { siblings, context, etag }, strong }, value, options) {
+  const rest = countdown(options);
+  const put = async (/** @type {typeof options} */ more) => (await target.write({ op: 'put', value }, { ...rest(), ...more })).written;
+  if (strong) return put({ strong, ifMatch: etag, ifAbsent: !etag });
+  if (!options.keepTtl) return put({ context });
+  if (!context) { // the key is typed, or absent from a bucket of an unknown kind
+    try {
+      return await put({ context });
+    } catch (error) {
+      if (siblings.length > 0 || !refuses(error, 'keepttl')) throw error;
+    }
+  }
+  const latest = Math.max(...siblings.map((sibling) => sibling.expires?.getTime() ?? Infinity));
+  if (!Number.isFinite(latest)) return put({ context, keepTtl: false });
+  const written = await target.putUntil(value, new Date(latest), { ...rest(), context });
+  await showToSession(target, written, forReading(rest()));
+  return written;
+}
+
+/**
+ * A session learns nothing from a batch, so it reads the key. If that read misses the write, later reads hear all replicas.
+ * @param {Target} target
+ * @param {Written} written
+ * @param {import('./options.js').ReadOptions} options
+ */
+async function showToSession(target, written, options) {
+  const session = options.session ?? target.caller.session;
+  if (!session) return;
+  const seen = await target.get({ ...options, r: 'local' }).catch(() => null);
+  if (!seen || seen.etag !== written.etag) session.hearAll();
+}
+
+/**
+ * The type and the encoding for a result of merge.
+ * @param {Input} value
+ * @param {Value | undefined} old
+ * @param {UpdateOptions} options
+ * @returns {import('./options.js').Content}
+ */
+function contentOf(value, old, options) {
+  if (Object.hasOwn(Object(value), 'json')) return {};
+  const mayBePacked = options.keepEncoding && typeof value !== 'string';
+  const contentEncoding = options.contentEncoding ?? (mayBePacked ? old?.contentEncoding : undefined);
+  const contentType = options.contentType ?? old?.contentType;
+  const claimsJSON = !contentEncoding && /^\s*(application\/|[^;]*\+)json\s*(;|$)/i.test(contentType ?? '');
+  if (!claimsJSON || isJSON(encode(value).body)) return { contentType, contentEncoding };
+  if (options.contentType) throw new TypeError(`the result of merge is not JSON, but its type is ${contentType}; return { json: value }`);
+  return {};
+}
