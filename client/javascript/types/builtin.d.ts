@@ -1,0 +1,1 @@
+export function builtin(name: string): any;

@@ -1,0 +1,14 @@
+/**
+ * @param {import('./caller.js').Caller} caller
+ * @param {string} bucket
+ * @param {import('./options.js').RangeOptions} options
+ * @param {boolean} values
+ * @returns {AsyncGenerator<any, void>} entries with values, else keys
+ */
+export function listRange(caller: import('./caller.js').Caller, bucket: string, options: import('./options.js').RangeOptions, values: boolean): AsyncGenerator<any, void>;
+/**
+ * @param {import('./caller.js').Caller} caller
+ * @param {string} bucket
+ * @param {import('./options.js').RangeOptions} options
+ */
+export function deleteRange(caller: import('./caller.js').Caller, bucket: string, options: import('./options.js').RangeOptions): Promise<number>;
