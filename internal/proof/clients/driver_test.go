@@ -2,7 +2,6 @@ package clients
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
@@ -133,7 +132,7 @@ func command(t *testing.T, name string) *exec.Cmd {
 	python := func(mode string) *exec.Cmd {
 		const dir = "../../../client/python"
 		installed := os.Getenv("DUNLIN_PYTHON")
-		cmd := exec.Command(cmp.Or(installed, "/usr/bin/python3"), "-B", dir+"/tests/driver.py", mode)
+		cmd := exec.Command(pythonProgram(), "-B", dir+"/tests/driver.py", mode)
 		if installed != "" {
 			return with(cmd)
 		}

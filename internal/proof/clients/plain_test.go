@@ -1,7 +1,6 @@
 package clients
 
 import (
-	"crypto/rand"
 	"fmt"
 	"net"
 	"os/exec"
@@ -24,7 +23,7 @@ type plainCluster struct {
 func newPlainCluster(t *testing.T) *plainCluster {
 	program, err := build()
 	must(t, err)
-	dir, host, secret := t.TempDir(), fleet.Loopback(), rand.Text()
+	dir, host := t.TempDir(), fleet.Loopback()
 	if out, err := exec.Command(program, "cert", dir, "--hosts", host).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -34,13 +33,13 @@ func newPlainCluster(t *testing.T) *plainCluster {
 		name := fmt.Sprint("n", i+1)
 		n := &fleet.Node{
 			Name: name, Data: filepath.Join(dir, name), Log: filepath.Join(dir, name+".log"), Program: program,
-			HTTP: freeAddress(t, host), RPC: freeAddress(t, host), Gossip: freeAddress(t, host), Env: []string{"DUNLIN_SECRET=" + secret},
+			HTTP: freeAddress(t, host), RPC: freeAddress(t, host), Gossip: freeAddress(t, host),
 		}
 		c.Nodes, seeds = append(c.Nodes, n), append(seeds, name+"@"+n.Gossip)
 	}
 	for _, n := range c.Nodes {
 		secure := freeAddress(t, host)
-		n.Args = n.Serve(host, seeds, "--partitions=16", "--min-free=64MiB",
+		n.Args = n.Serve(host, seeds, "--partitions=16", "--min-free=64MiB", "--secret-file", filepath.Join(dir, "secret"),
 			"--https", secure, "--tls-cert", filepath.Join(dir, "node.crt"), "--tls-key", filepath.Join(dir, "node.key"))
 		must(t, n.Start())
 		t.Cleanup(func() {

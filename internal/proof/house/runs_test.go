@@ -176,7 +176,7 @@ func inOtherModule(pkg string) bool {
 
 // The test runners of Python and Node find files by their names.
 func TestEveryClientTestBelongsToARun(t *testing.T) {
-	helpers := []string{"driver.py", "driver.js", "world.js"}
+	helpers := []string{"driver.py", "server.py", "world.py", "driver.js", "world.js"}
 	for _, file := range slices.Concat(names(t, "client/python/tests/*.py"), names(t, "client/javascript/test/*js")) {
 		found := strings.HasSuffix(file, ".test.js") || strings.HasPrefix(file, "test_") && strings.HasSuffix(file, ".py")
 		if !found && !slices.Contains(helpers, file) && !mentions(script(t, "examples"), file) {
