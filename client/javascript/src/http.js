@@ -5,6 +5,7 @@ import { Broken, neverConnected } from './exchange.js';
 import { onAbort } from './time.js';
 
 const IDLE_FOR = 50000; // nodes close an idle connection after two minutes, and many proxies after one
+const IDLE_AFTER_CLOSE = 1000;
 const MOST_IDLE = 256; // connections to one node
 const MOST_HEADER_BYTES = 256 * 1024; // the context of a busy key is long
 
@@ -42,13 +43,17 @@ export class Connections {
     } catch (error) {
       if (!(error instanceof Broken)) throw new Broken(error, { unsent: true });
       // The agent uses its newest idle connection first, so the others are stale, too.
-      if (error.stale) Object.values(agent.freeSockets).flat().forEach((socket) => socket.destroy());
+      if (error.stale) idleSockets(agent).forEach((socket) => socket.destroy());
       throw error;
     }
   }
 
-  close() {
-    this.routes.forEach(({ agent }) => agent.destroy());
+  /**
+   * Closes the idle connections to some nodes, unless another client uses them soon.
+   * @param {string[]} bases
+   */
+  release(bases) {
+    for (const base of bases) idleSockets(this.routes.get(base)?.agent).forEach((socket) => socket.setTimeout(IDLE_AFTER_CLOSE));
   }
 
   /**
@@ -66,6 +71,12 @@ export class Connections {
     return route;
   }
 }
+
+/**
+ * @param {any} [agent]
+ * @returns {any[]}
+ */
+const idleSockets = (agent) => Object.values(agent?.freeSockets ?? {}).flat();
 
 /**
  * Sends the body, and collects the answer.

@@ -1,6 +1,6 @@
 // Work under a lock.
 
-import { LockLost, messageOf } from './errors.js';
+import { LockLost, Unavailable, messageOf } from './errors.js';
 import { serializable } from './json.js';
 import { DONE, Lease, TIME_UP, heldBy } from './lease.js';
 import { Scope, now, within } from './time.js';
@@ -87,7 +87,9 @@ async function acquireInTurn(lease, holder, taking, signal) {
     waiters.quit();
     if (taking.reason !== TIME_UP) throw taking.reason;
     const lastTry = new Scope(signal, caller.open).limit(LAST_TRY_LIMIT, TIME_UP);
-    return lease.acquire(lastTry.signal).finally(() => lastTry.end());
+    return lease.acquire(lastTry.signal)
+      .catch((error) => Promise.reject(error instanceof Unavailable ? waiters.held ?? error : error))
+      .finally(() => lastTry.end());
   }
   try {
     await lease.acquire(taking.signal, waiters);

@@ -15,10 +15,11 @@ const shared = new Connections();
 
 /**
  * Only the returned functions know the token and the key, so that printing a client does not show them.
+ * @param {string[]} bases the URLs of the nodes
  * @param {import('./client.js').ClientOptions} options
  * @returns {Transport}
  */
-export function transportOf({ token, tls, fetch: custom }) {
+export function transportOf(bases, { token, tls, fetch: custom }) {
   const trimmed = token?.trim();
   if (trimmed && /[^ -~]/.test(trimmed)) throw new TypeError('the token has a line end, or another character that is not printable ASCII');
   const inNode = Boolean(builtin('node:http'));
@@ -31,6 +32,6 @@ export function transportOf({ token, tls, fetch: custom }) {
       if (own) return own.send(exchange);
       return !custom && inNode && fetchIsUntouched() ? shared.send(exchange) : sendByFetch(custom ?? fetch, exchange);
     },
-    close: () => own?.close(),
+    close: () => (own || shared).release(bases),
   };
 }

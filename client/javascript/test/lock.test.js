@@ -129,3 +129,10 @@ test('a full queue delays no renewal, and a lock that is aborted there is never 
   }, { ttlMs: 1000 }));
   assert.ok(!w.requests.some((r) => r.path.endsWith('other')));
 });
+
+test('a waiter whose last try gets no answer names the holder that the others have seen', async (t) => {
+  const w = locks(t, (r, run) => (r.nth < 2 ? run() : silence()));
+  w.key.value = 'bob ABCDEFGHIJKLMNOPQRSTUVWXYZ';
+  w.bucket.withLock('k', assert.fail);
+  await assert.rejects(w.run(w.bucket.withLock('k', assert.fail, { timeoutMs: 500 })), /held by "bob"$/);
+});

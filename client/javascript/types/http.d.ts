@@ -17,7 +17,11 @@ export class Connections {
      * @returns {Promise<import('./exchange.js').Reply>}
      */
     send(exchange: import('./exchange.js').Exchange): Promise<import('./exchange.js').Reply>;
-    close(): void;
+    /**
+     * Closes the idle connections to some nodes, unless another client uses them soon.
+     * @param {string[]} bases
+     */
+    release(bases: string[]): void;
     /**
      * @private
      * @param {string} base
