@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
@@ -34,4 +35,16 @@ func parseExpires(s string, now time.Time) (int64, *web.Problem) {
 		return 0, web.BadParameter("expires", fmt.Sprintf("expires=%s is more than %s away; leave it out for a value that never expires", s, buckets.MaxTTL))
 	}
 	return t.UnixMilli(), nil
+}
+
+// expiryOf reads the parameter expires of a PUT. It returns 0 if the request has none.
+func (a *api) expiryOf(q web.Query) (int64, *web.Problem) {
+	s, given := q.Get("expires")
+	if !given {
+		return 0, nil
+	}
+	if _, both := q.Get("ttl"); both {
+		return 0, web.BadParameter("ttl", "ttl and expires both set the expiry; give one of them")
+	}
+	return parseExpires(strings.ReplaceAll(s, " ", "+"), a.deps.Now()) // in a URL, the + of an offset stands for a space
 }

@@ -80,6 +80,24 @@ func TestExpiryOfAnOperation(t *testing.T) {
 	}
 }
 
+func TestAPutTakesAnExactExpiry(t *testing.T) {
+	w := newWorld(t, Options{})
+	want := time.Date(2030, 1, 3, 0, 0, 0, 123e6, time.UTC).UnixMilli()
+	for _, at := range []string{"2030-01-03T00:00:00.123Z", "2030-01-03T01:00:00.123%2B01:00", "2030-01-03T01:00:00.123+01:00"} {
+		w.want(204, "PUT", "/kv/b/k?expires="+at, "v")
+		if got := w.kv.lastPut().Write.Expiry; got != want {
+			t.Errorf("expires=%s became %d, want %d", at, got, want)
+		}
+	}
+	before := w.kv.written()
+	for _, at := range []string{"", "1h", "1999-12-31T23:59:59Z", "2030-01-03T00:00:00Z&ttl=1h"} {
+		w.want(400, "PUT", "/kv/b/k?expires="+at, "v")
+	}
+	if w.kv.written() != before {
+		t.Error("a refused PUT was stored")
+	}
+}
+
 func TestExpiryComesBackAsItWas(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		now := time.UnixMilli(rapid.Int64Range(0, 1<<42).Draw(t, "now"))

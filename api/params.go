@@ -19,15 +19,15 @@ var (
 	deleteParams = []string{"w", "dw", "pw", "r", "sloppy", "timeout", "trace", "session", "consistency", "since"}
 	createParams = append(slices.Clone(deleteParams), "ttl", "keepttl", "returnbody")
 	patchParams  = append(slices.Clone(createParams), "replace")
-	putParams    = append(slices.Clone(patchParams), "type", "oversize")
+	putParams    = append(slices.Clone(patchParams), "type", "oversize", "expires")
 	postParams   = append(slices.Clone(patchParams), "add", "min", "max")
 	listParams   = append(slices.Clone(readParams), "prefix", "after", "before", "reverse", "limit", "values")
 	rangeParams  = []string{"w", "dw", "pw", "r", "sloppy", "timeout", "consistency", "prefix", "after", "before"} // of a DELETE
-	batchParams  = append(without(putParams, "session"), "pr")
+	batchParams  = append(without(putParams, "session", "expires"), "pr")
 )
 
-func without(names []string, name string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(s string) bool { return s == name })
+func without(names []string, unwanted ...string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(s string) bool { return slices.Contains(unwanted, s) })
 }
 
 // untraced refuses trace where one answer stands for many requests.

@@ -46,6 +46,9 @@ func (a *api) put(w http.ResponseWriter, r *http.Request, q web.Query) *web.Prob
 	if p := a.judgeRestoring(r, wr); p != nil {
 		return p
 	}
+	if wr.Expiry, p = a.expiryOf(q); p != nil {
+		return p.NothingStored()
+	}
 	return a.store(w, r, wr)
 }
 

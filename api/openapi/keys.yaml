@@ -132,6 +132,7 @@ paths:
         - $ref: '#/components/parameters/replace'
         - $ref: '#/components/parameters/type'
         - $ref: '#/components/parameters/oversize'
+        - $ref: '#/components/parameters/expires'
         - $ref: '#/components/parameters/Dunlin-Context'
         - $ref: '#/components/parameters/Dunlin-Session'
         - $ref: '#/components/parameters/Idempotency-Key'

@@ -88,6 +88,11 @@ components:
       in: query
       description: Treat the bucket as one without a type. A restore writes values that are older than the type this way. Of the writes, only a put takes it, and needs the right admin.
       schema: {type: string, enum: [none]}
+    expires:
+      name: expires
+      in: query
+      description: When the value expires, in place of ttl. The instant must lie ahead.
+      schema: {type: string, format: date-time}
     oversize:
       name: oversize
       in: query

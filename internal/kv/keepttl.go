@@ -17,7 +17,7 @@ func (*linearizable) keepsTTL() bool { return true }
 // checkKeepTTL refuses KeepTTL unless the bucket's kind and all members obey it. Any member may get the write forwarded.
 func (s *Service) checkKeepTTL(k kind, bucket string) error {
 	if !k.keepsTTL() {
-		return fmt.Errorf("%w in the bucket %s, which has no type and is not strong; send the time that is left as ttl instead",
+		return fmt.Errorf("%w in the bucket %s, which has no type and is not strong; send the expiry that you have read as expires instead",
 			ErrKeepTTL, bucket)
 	}
 	if older := s.withoutKeepTTL(); len(older) > 0 {
