@@ -8,8 +8,6 @@ import uuid
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
-import httpx
-
 import dunlindb
 from dunlindb import Op
 
@@ -23,7 +21,7 @@ class Live(unittest.TestCase):
 
     def bucket(self, **properties: str) -> dunlindb.Bucket:
         name = uuid.uuid4().hex
-        httpx.put(f"{URLS[0]}/buckets/{name}", json=properties, timeout=60, trust_env=False).raise_for_status()
+        self.db.configure(name, properties)
         return self.db.bucket(name)
 
     def read(self, bucket: dunlindb.Bucket, key: str | bytes = "k") -> dunlindb.Entry:
@@ -75,6 +73,31 @@ class Live(unittest.TestCase):
         b.add("k", ttl=math.inf)
         self.assertIsNone(self.read(b).siblings[0].expires)
         self.assertRaisesRegex(dunlindb.DunlinError, "ttl", b.add, "k", ttl=0)
+
+    def kinds(self) -> list[tuple[dunlindb.Bucket, Any]]:
+        """Returns a bucket of each kind, with a value that the bucket takes."""
+        return [
+            (self.bucket(), 1), (self.bucket(conflict="lww", ttl="1m"), 1), (self.bucket(consistency="strong"), 1),
+            (self.bucket(type="counter"), 1), (self.bucket(type="set"), ["a"]), (self.bucket(type="document"), {"a": 1}),
+        ]
+
+    def test_update_keeps_the_expiry_in_every_kind_of_bucket(self) -> None:
+        for b, value in self.kinds():
+            b.update("k", lambda _: value, ttl=3600, keep_ttl=True)
+            expires = self.read(b).siblings[0].expires
+            self.assertIsNotNone(expires)
+            b.update("k", lambda _: value, ttl=5, keep_ttl=True)
+            self.assertEqual([(v.json(), v.expires) for v in self.read(b).siblings], [(value, expires)])
+
+    def test_touch_changes_only_the_expiry(self) -> None:
+        for b, value in self.kinds():
+            self.assertFalse(b.touch("k", 60))
+            b.put("k", json=value, ttl=60)
+            self.assertTrue(b.touch("k", math.inf))
+            self.assertEqual([(v.json(), v.expires) for v in self.read(b).siblings], [(value, None)])
+
+    def test_a_value_that_is_too_large_gets_the_nodes_answer(self) -> None:
+        self.assertRaisesRegex(dunlindb.DunlinError, "413", self.bucket().put, "k", bytes(64 << 20))
 
     def test_ranges_of_odd_keys(self) -> None:
         b = self.bucket()

@@ -3,71 +3,19 @@
 import asyncio
 import concurrent.futures
 import gc
-import http.server
 import os
-import queue
+import socket
 import subprocess
 import sys
 import threading
-import unittest
 import warnings
-from typing import Any
+from unittest import mock
 
 import dunlindb
+from server import Served
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    """Answers a read with the client's port. It never answers about the key "hang", and reports when the client has left."""
-
-    protocol_version = "HTTP/1.1"
-    events: "queue.SimpleQueue[str]" = queue.SimpleQueue()
-
-    def do_GET(self) -> None:
-        if self.path.startswith("/kv/b/hang"):
-            self.events.put("asked")
-            try:
-                self.rfile.read(1)
-            finally:
-                self.events.put("left")
-            return
-        body = b'{"context":"c","values":[{"value":"%d"}]}' % self.client_address[1]
-        self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
-
-    def do_PUT(self) -> None:
-        self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        self.wfile.write(b'HTTP/1.1 204 No Content\r\nETag: "5"\r\nDunlin-Fence: 5\r\n\r\n')
-
-    do_DELETE = do_PUT
-
-
-class Server(http.server.ThreadingHTTPServer):
-    request_queue_size = 128
-
-    def handle_error(self, *_: Any) -> None:
-        """The client resets its connections."""
-
-
-class Sockets(unittest.TestCase):
-    def setUp(self) -> None:
-        server = Server(("127.0.0.1", 0), Handler)
-        threading.Thread(target=server.serve_forever, args=[0.01]).start()
-        self.addCleanup(server.server_close)
-        self.addCleanup(server.shutdown)
-        self.url = f"http://127.0.0.1:{server.server_port}"
-        self.db = dunlindb.Client(self.url)
-        self.addCleanup(self.db.close)
-        self.bucket = self.db.bucket("b")
-        self.pool = concurrent.futures.ThreadPoolExecutor(8)
-        self.addCleanup(self.pool.shutdown, wait=False)
-
-    def port(self) -> str:
-        entry = self.bucket.get("k")
-        assert entry
-        return entry.text
-
-    def expect(self, event: str) -> None:
-        self.assertEqual(Handler.events.get(timeout=60), event)
-
+class Sockets(Served):
     def test_threads_share_connections(self) -> None:
         self.assertLessEqual(len(set(self.pool.map(lambda _: self.port(), range(100)))), 8)
 
@@ -88,15 +36,46 @@ class Sockets(unittest.TestCase):
         self.assertNotIn("dunlindb", [thread.name for thread in threading.enumerate()])
         self.assertRaisesRegex(dunlindb.DunlinError, "closed", self.port)
 
-    def test_a_forgotten_client_ends_its_thread(self) -> None:
+    def test_a_call_needs_no_thread_and_no_event_loop(self) -> None:
         bucket = dunlindb.Client(self.url).bucket("b")
         gc.collect()
-        bucket.get("k")
-        thread = next(thread for thread in threading.enumerate() if thread.name == "dunlindb")
-        del bucket
-        gc.collect()
-        thread.join(60)
-        self.assertFalse(thread.is_alive())
+        with mock.patch("asyncio.BaseEventLoop.__init__", side_effect=AssertionError):
+            bucket.get("k")
+        self.assertNotIn("dunlindb", [thread.name for thread in threading.enumerate()])
+
+    def test_a_connection_that_the_node_has_closed_is_replaced(self) -> None:
+        self.bucket.get("close")
+        self.expect("closed")
+        with mock.patch("dunlindb._call.TRIES", 1):
+            self.assertTrue(self.port())
+
+    def test_a_write_that_was_never_sent_is_not_unknown(self) -> None:
+        with dunlindb.Client(self.url.replace("http:", "https:")) as db:
+            self.assertRaises(dunlindb.Unavailable, db.bucket("b", deadline=0.2).put, "k", "v")
+
+    def test_the_deadline_ends_every_wait(self) -> None:
+        with dunlindb.Client(self.url, max_calls=1) as db:
+            self.pool.submit(lambda: db.bucket("b").get("hang"))
+            self.expect("asked")
+            self.assertRaisesRegex(dunlindb.Unavailable, "behind other calls", db.bucket("b", deadline=0.01).put, "k", "v")
+        self.expect("left")
+        with socket.create_server(("127.0.0.1", 0)) as mute:
+            for scheme, size in ("http", 1), ("http", 32 << 20), ("https", 1):
+                bucket = dunlindb.Client(f"{scheme}://127.0.0.1:{mute.getsockname()[1]}").bucket("b", deadline=0.1)
+                self.assertRaisesRegex(dunlindb.DunlinError, "deadline", bucket.put, "k", bytes(size))
+        resolved = threading.Event()
+        self.addCleanup(resolved.set)
+        with mock.patch("socket.getaddrinfo", lambda *_, **__: resolved.wait() and []):
+            self.assertRaisesRegex(dunlindb.Unavailable, "deadline", dunlindb.Client("localhost").bucket("b", deadline=0.1).get, "k")
+
+    def test_a_host_may_have_dead_addresses(self) -> None:
+        with socket.create_server(("127.0.0.1", 0), backlog=0) as full, socket.create_connection(full.getsockname()):
+            with socket.socket() as refusing:
+                refusing.bind(("127.0.0.1", 0))
+                addresses = [full.getsockname(), refusing.getsockname(), self.address]
+                with mock.patch("socket.getaddrinfo", return_value=[(socket.AF_INET, 0, 0, "", address) for address in addresses]):
+                    self.assertTrue(dunlindb.Client("localhost").bucket("b").get("k"))
+                    self.assertTrue(asyncio.run(dunlindb.asyncio.Client("localhost").bucket("b").get("k")))
 
     def test_a_child_has_connections_of_its_own(self) -> None:
         port = self.port()
@@ -113,11 +92,6 @@ class Sockets(unittest.TestCase):
         self.assertEqual(os.waitpid(child, 0)[1], 0)
         self.assertEqual(self.port(), port)
 
-    def test_the_first_request_loads_no_backend(self) -> None:
-        script = f"import dunlindb, sys; old = set(sys.modules); dunlindb.Client({self.url!r}).bucket('b').get('k')"
-        loaded = subprocess.check_output([sys.executable, "-c", script + "; print(set(sys.modules) - old)"], text=True)
-        self.assertNotIn("anyio", loaded)
-
     def test_host_names_work_after_the_main_thread_has_ended(self) -> None:
         script = f"""if True:
             import dunlindb, threading
@@ -125,7 +99,6 @@ class Sockets(unittest.TestCase):
             def work():
                 threading.main_thread().join()
                 print(db.bucket("b").get("k").context)
-            db.batch([])  # starts the thread of the client, which Python 3.12.1 would refuse later
             threading.Thread(target=work).start()
         """
         self.assertEqual(subprocess.check_output([sys.executable, "-c", script], text=True), "c\n")

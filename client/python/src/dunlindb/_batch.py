@@ -11,8 +11,9 @@ from typing import Any
 from ._call import Call, Request
 from ._errors import DunlinError, OutcomeUnknown, did_nothing, error_of, is_busy, may_pass, unknown
 from ._nodes import Nodes
+from ._plain import Plain
 from ._values import (
-    Entry, Key, Missing, Written, body_of, bytes_of, entry_of, json_bytes, key_in, new_idempotency_key, set_change, written_of,
+    Entry, Key, Missing, Name, Written, body_of, bytes_of, entry_of, json_bytes, key_in, new_idempotency_key, set_change, written_of,
 )
 
 
@@ -22,6 +23,8 @@ class Op:
     def __init__(self, op: str, bucket: str, key: Key, **fields: Any) -> None:
         self._line = {"op": op, "bucket": bucket, **_encode("key", "key_encoding", bytes_of(key))}
         self._line |= {name: value for name, value in fields.items() if value is not None}
+        if "idempotency_key" in self._line:
+            self._line["idempotency_key"] = str(self._line["idempotency_key"])
 
     @classmethod
     def get(cls, bucket: str, key: Key) -> "Op":
@@ -31,36 +34,40 @@ class Op:
     def put(
         cls, bucket: str, key: Key, value: str | bytes | None = None, *, json: Any = Missing.MISSING, content_type: str | None = None,
         content_encoding: str | None = None, expires: datetime | None = None, context: str | None = None, if_absent: bool = False,
-        idempotency_key: str | None = None,
+        keep_ttl: bool = False, idempotency_key: Name | None = None,
     ) -> "Op":
         body, default_type = body_of(value, json)
         return cls(
             "put", bucket, key, **_encode("value", "encoding", body), content_type=content_type or default_type,
             content_encoding=content_encoding, expires=expires.astimezone(timezone.utc).isoformat() if expires else None,
-            context=context, if_none_match="*" if if_absent else None, idempotency_key=idempotency_key,
+            context=context, if_none_match="*" if if_absent else None, keepttl=keep_ttl or None, idempotency_key=idempotency_key,
         )
 
     @classmethod
-    def delete(cls, bucket: str, key: Key, *, context: str | None = None, idempotency_key: str | None = None) -> "Op":
+    def delete(cls, bucket: str, key: Key, *, context: str | None = None, idempotency_key: Name | None = None) -> "Op":
         return cls("delete", bucket, key, context=context, idempotency_key=idempotency_key)
 
     @classmethod
-    def add(cls, bucket: str, key: Key, n: int = 1, *, idempotency_key: str | None = None) -> "Op":
-        return cls("change", bucket, key, add=n, idempotency_key=idempotency_key)
+    def add(
+        cls, bucket: str, key: Key, n: int = 1, *, min: int | None = None, max: int | None = None, keep_ttl: bool = False,
+        idempotency_key: Name | None = None,
+    ) -> "Op":
+        return cls("change", bucket, key, add=n, min=min, max=max, keepttl=keep_ttl or None, idempotency_key=idempotency_key)
 
     @classmethod
     def change_set(
-        cls, bucket: str, key: Key, *, add: Iterable[str] = (), remove: Iterable[str] = (), idempotency_key: str | None = None,
+        cls, bucket: str, key: Key, *, add: Iterable[str] = (), remove: Iterable[str] = (), keep_ttl: bool = False,
+        idempotency_key: Name | None = None,
     ) -> "Op":
-        return cls("change", bucket, key, **set_change(add, remove), idempotency_key=idempotency_key)
+        return cls("change", bucket, key, **set_change(add, remove), keepttl=keep_ttl or None, idempotency_key=idempotency_key)
 
     @classmethod
-    def patch(cls, bucket: str, key: Key, patch: dict[str, Any], *, idempotency_key: str | None = None) -> "Op":
-        return cls("change", bucket, key, patch=patch, idempotency_key=idempotency_key)
+    def patch(cls, bucket: str, key: Key, patch: dict[str, Any], *, keep_ttl: bool = False, idempotency_key: Name | None = None) -> "Op":
+        return cls("change", bucket, key, patch=patch, keepttl=keep_ttl or None, idempotency_key=idempotency_key)
 
 
 @dataclass(frozen=True)
-class Result:
+class Result(Plain):
     """The answer to one operation of a batch."""
 
     entry: Entry | None = None  # of a get, unless the key is absent, and the new count of an add

@@ -1,31 +1,26 @@
-"""Connections to one node. This is the only module that uses httpx."""
+"""HTTP/1.1 to one node, over kept connections. This is the only module that uses h11."""
 
 import contextlib
-import importlib
+import errno
 import json
-import os
-import socket
 import ssl
-import struct
-import weakref
+from collections.abc import Mapping
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
 from time import time
 from typing import Any
+from urllib.parse import quote, urlsplit
 
-import httpx
+import h11
 
 from ._errors import Unavailable
-from ._tasks import clock
+from ._runtime import Runtime
+from ._socket import Socket, dial
 
-# httpx would import these during the first request. On a slow machine, the first probes would then miss their limit. And with
-# anyio 3, a second thread would use the module while it is half loaded.
-for module in "httpcore", "anyio._backends._asyncio":
-    with contextlib.suppress(ImportError):
-        importlib.import_module(module)
-
-MAX_IDLE = 100  # connections to one node
+MAX_HEAD = 1 << 20
 MAX_ANSWER = 512 << 20  # a page has 8 MiB of values and one more key with all its siblings, and JSON can take six bytes for one
+KEEP_FOR = 60.0  # an idle connection
+SHORTAGES = errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM
 
 
 @dataclass
@@ -34,12 +29,14 @@ class Progress:
 
     sent: bool = False  # a connection may have carried it
     heard: float = 0  # when the latest bytes of the answer arrived
+    reused: bool = False  # its connection has carried an earlier request
+    starved: bool = False  # it has failed because this process lacks descriptors or memory
 
 
 @dataclass
 class Answer:
     status: int
-    headers: httpx.Headers
+    headers: Mapping[str, str]  # the names are in lower case
     body: bytes
 
     def problem(self) -> dict[str, Any]:
@@ -49,7 +46,7 @@ class Answer:
         return {"status": self.status, "detail": self.body[:200].decode(errors="replace").strip().partition("\n")[0]}
 
     def retry_after(self) -> float:
-        text: str = self.headers.get("Retry-After", "0")
+        text: str = self.headers.get("retry-after", "0")
         try:
             wait: float = int(text) if text.isdigit() else parsedate_to_datetime(text).timestamp() - time()
         except ValueError:
@@ -60,97 +57,116 @@ class Answer:
         """Returns what the headers say about a key, under the names that a result of a batch has."""
         get = self.headers.get
         return {
-            "context": get("Dunlin-Context", ""), "etag": get("ETag"), "fence": int(get("Dunlin-Fence", 0)) or None,
-            "sibling_count": int(get("Dunlin-Siblings", 0)), "repeated": get("Dunlin-Repeated"), "degraded": get("Dunlin-Degraded"),
+            "context": get("dunlin-context", ""), "etag": get("etag"), "fence": int(get("dunlin-fence", 0)) or None,
+            "sibling_count": int(get("dunlin-siblings", 0)), "repeated": get("dunlin-repeated"), "degraded": get("dunlin-degraded"),
         }
 
     @property
     def strong(self) -> bool:
-        return bool(self.headers.get("Dunlin-Consistency") == "strong")
+        return self.headers.get("dunlin-consistency") == "strong"
 
 
 class Connection:
-    """One connection of HTTP/1.1. In a shared pool of httpx, the client could not be sure to close the one that it abandons."""
+    def __init__(self, io: Runtime, socket: Socket) -> None:
+        self.socket, self.idle_since = socket, 0.0
+        self._io, self._http = io, h11.Connection(h11.CLIENT, max_incomplete_event_size=MAX_HEAD)
 
-    def __init__(self, tls: ssl.SSLContext) -> None:
-        self._transport = httpx.AsyncHTTPTransport(verify=tls, limits=httpx.Limits(max_connections=1, keepalive_expiry=60))
-        self._stream: Any = None
-        self.socket: Any = None
-        _connections.add(self)
+    async def exchange(self, request: h11.Request, body: bytes, progress: Progress) -> Answer:
+        events = [request, h11.Data(body), h11.EndOfMessage()] if body else [request, h11.EndOfMessage()]
+        data = b"".join([self._http.send(event) or b"" for event in events])
+        progress.sent = True
+        try:
+            await self.socket.send(data)
+        except ConnectionError:  # a node may refuse a large value early, and its answer says why
+            self._http.send_failed()
+        return await self._read_answer(progress)
 
-    async def send(self, request: httpx.Request, progress: Progress) -> Answer:
-        async def trace(event: str, info: dict[str, Any]) -> None:
-            if event == "connection.connect_tcp.complete":
-                self._stream = info["return_value"]
-                self.socket = self._stream.get_extra_info("socket")
-                # Closing then resets the connection. Otherwise the kernel would still deliver the rest of an abandoned write.
-                self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("HH" if os.name == "nt" else "ii", 1, 0))
-            elif event == "http11.send_request_headers.started":
-                progress.sent = True
-
-        request.extensions = {"trace": trace}
-        response = await self._transport.handle_async_request(request)
-        progress.heard, body = clock(), bytearray()
-        async for chunk in response.aiter_raw():
-            progress.heard = clock()
-            body += chunk
+    async def _read_answer(self, progress: Progress) -> Answer:
+        status, headers, body = 0, {}, bytearray()
+        while True:
+            data = await self.socket.receive()
+            if not data and not status:
+                raise OSError(errno.ECONNRESET, "the connection has broken before the answer")
+            self._http.receive_data(data)
+            while (event := self._http.next_event()) is not h11.NEED_DATA:
+                if type(event) is h11.Response:
+                    status = event.status_code
+                    headers = {name.decode().lower(): value.decode(errors="replace") for name, value in event.headers.raw_items()}
+                elif type(event) is h11.Data:
+                    body += event.data
+                elif type(event) is h11.EndOfMessage:
+                    return Answer(status, headers, bytes(body))
             if len(body) > MAX_ANSWER:
-                raise ValueError(f"the answer is larger than {MAX_ANSWER} bytes")
-        return Answer(response.status_code, response.headers, bytes(body))
+                raise OSError(errno.EMSGSIZE, f"the answer is larger than {MAX_ANSWER} bytes")
+            if status:
+                progress.heard = self._io.now()
 
-    async def close(self) -> None:
-        for part in (self._stream, self._transport):  # during a handshake, the transport does not own the stream yet
-            with contextlib.suppress(Exception):  # it is broken already, or was never opened
-                await part.aclose()
+    def recycle(self) -> bool:
+        """Prepares the connection for the next request, and reports whether the connection can carry one."""
+        http = self._http
+        if http.our_state is not h11.DONE or http.their_state is not h11.DONE or any(http.trailing_data):
+            return False
+        http.start_next_cycle()
+        self.idle_since = self._io.now()
+        return True
 
 
 class Connections:
-    """Sends requests to one node, each on a free connection."""
+    """Sends requests to one node, each on a free connection. Threads share the object without a mutex."""
 
-    def __init__(self, url: str, tls: ssl.SSLContext, token: str | None) -> None:
-        self._url, self._tls = url, tls
-        self._headers = {"User-Agent": "dunlin-python", "Accept-Encoding": "identity"}
+    def __init__(self, io: Runtime, url: str, tls: ssl.SSLContext | None, token: str | None, max_idle: int) -> None:
+        parts = urlsplit(url)
+        self._io, self._url, self._max_idle = io, url, max_idle
+        self._tls = tls if parts.scheme == "https" else None
+        self._host, self._port = (parts.hostname or "").encode("idna").decode(), parts.port or (443 if self._tls else 80)
+        self._prefix = quote(parts.path, safe="/%:@!$&'()*+,;=")
+        authority = (f"[{self._host}]" if ":" in self._host else self._host) + (f":{parts.port}" if parts.port else "")
+        self._fields = [(b"Host", authority.encode()), (b"User-Agent", b"dunlin-python"), (b"Accept-Encoding", b"identity")]
         if token:
-            self._headers["Authorization"] = "Bearer " + token
+            self._fields.append((b"Authorization", b"Bearer " + token.encode()))
         self._idle: list[Connection] = []
-        self._closed = False
 
     async def send(self, method: str, target: str, headers: dict[str, str], body: bytes, progress: Progress) -> Answer:
-        fields = [(name.encode(), value.encode()) for name, value in (self._headers | headers).items()]
-        request = httpx.Request(method, self._url + target, headers=fields, content=body)
-        connection = self._idle.pop() if self._idle else Connection(self._tls)
-        keep = False
+        fields = self._fields + [(name.encode(), value.encode()) for name, value in headers.items()]
+        if method not in ("GET", "DELETE"):
+            fields.append((b"Content-Length", b"%d" % len(body)))
         try:
-            answer = await connection.send(request, progress)
-            keep = not self._closed and len(self._idle) < MAX_IDLE
+            request = h11.Request(method=method, target=self._prefix + target, headers=fields)
+        except h11.LocalProtocolError:
+            raise ValueError("a header of the request, such as the session, has a character that HTTP does not allow") from None
+        connection, keep = self._take_idle(), False
+        try:
+            progress.reused = connection is not None
+            connection = connection or Connection(self._io, await dial(self._io, self._host, self._port, self._tls))
+            answer = await connection.exchange(request, body, progress)
+            keep = connection.recycle()
             return answer
-        except Exception as error:  # httpx 0.23 also lets errors of ssl and anyio through
-            raise Unavailable(f"{self._url}: {str(error) or f'the connection has broken ({type(error).__name__})'}") from None
+        except h11.RemoteProtocolError as error:
+            raise Unavailable(f"{self._url}: {error}") from None
+        except OSError as error:
+            if error.errno is None and not isinstance(error, ssl.SSLError):  # such as the TimeoutError of a signal handler
+                raise
+            progress.starved = error.errno in SHORTAGES
+            raise Unavailable(f"{self._url}: {error.strerror or error}") from None
         finally:
-            if keep:
+            if connection and keep and len(self._idle) < self._max_idle:
                 self._idle.append(connection)
-            else:
-                await connection.close()
+            elif connection:
+                connection.socket.close()
 
-    async def close(self) -> None:
-        self._closed = True
-        while self._idle:
-            await self._idle.pop().close()
+    def _take_idle(self) -> Connection | None:
+        while True:
+            try:
+                connection = self._idle.pop()
+            except IndexError:
+                return None
+            if self._io.now() - connection.idle_since < KEEP_FOR and connection.socket.is_quiet():
+                return connection
+            connection.socket.close()
 
-
-_connections: "weakref.WeakSet[Connection]" = weakref.WeakSet()
-_inherited: list[Connection] = []
-
-
-def _drop_after_fork() -> None:
-    """Lets go of the parent's sockets, which the parent could not reset while a child has them. The objects stay, because their
-    cleanup would act on the parent's event loop."""
-    for connection in list(_connections):
-        _inherited.append(connection)
-        if connection.socket and connection.socket.fileno() >= 0:
-            with open(os.devnull) as null:
-                os.dup2(null.fileno(), connection.socket.fileno(), inheritable=False)
-
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_drop_after_fork)
+    def close(self) -> None:
+        """Closes the idle connections, and keeps no more. It reads no socket, because a parent process may still use the socket."""
+        self._max_idle = 0
+        with contextlib.suppress(IndexError):
+            while True:
+                self._idle.pop().socket.close()

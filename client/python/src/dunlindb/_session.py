@@ -5,7 +5,7 @@ import threading
 
 MAX_ITEMS = 200  # keeps the header within the 8 KiB that nginx accepts
 
-_lock = threading.Lock()  # clients on several threads may share a session
+_lock = threading.RLock()  # threads may share a session, and a finalizer may call a client while its thread holds the lock
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(before=_lock.acquire, after_in_parent=_lock.release, after_in_child=_lock.release)
 

@@ -12,9 +12,11 @@ from datetime import datetime, timedelta
 from typing import Any, TypeAlias
 
 from ._errors import DunlinError, Siblings, error_of
+from ._plain import Plain
 
 Key: TypeAlias = str | bytes
 Duration: TypeAlias = float | timedelta  # a number counts seconds
+Name: TypeAlias = str | uuid.UUID  # of a write: its Idempotency-Key
 
 
 class Missing(enum.Enum):
@@ -24,7 +26,7 @@ class Missing(enum.Enum):
 
 
 @dataclass(frozen=True)
-class Value:
+class Value(Plain):
     """One value that no other write has replaced. The client never packs or unpacks it."""
 
     value: bytes
@@ -43,7 +45,7 @@ class Value:
 
 
 @dataclass(frozen=True)
-class Entry:
+class Entry(Plain):
     """A key with its values. value, text and json() raise Siblings if there are several."""
 
     key: str  # bytes that are not UTF-8 appear as with os.fsdecode, so the key can be passed back
@@ -71,7 +73,7 @@ class Entry:
 
 
 @dataclass(frozen=True)
-class Written:
+class Written(Plain):
     """The answer to a write that has succeeded."""
 
     context: str
@@ -80,10 +82,27 @@ class Written:
     siblings: int  # how many concurrent values the key has; 0 unless there are several
     repeated: bool  # an earlier attempt has taken effect, and this one has not
     degraded: bool  # too few replicas answered, so a value that only the others hold may outlast the write
+    entry: Entry | None = None  # the document after a patch with return_body
 
 
 @dataclass(frozen=True)
-class Change:
+class Count(Plain):
+    """A counter after an addition."""
+
+    count: int
+    expires: datetime | None
+
+
+@dataclass(frozen=True)
+class Holder(Plain):
+    """The holder of a lock, as others see it."""
+
+    name: str
+    fence: int
+
+
+@dataclass(frozen=True)
+class Change(Plain):
     """The state of a key that has changed."""
 
     key: str
@@ -99,7 +118,7 @@ class Change:
 
 
 @dataclass(frozen=True)
-class Page:
+class Page(Plain):
     """A page of a change feed. Apply its changes, and then keep its cursor."""
 
     changes: list[Change]
@@ -146,6 +165,10 @@ def bytes_of(key: Key) -> bytes:
     return key.encode(errors="surrogateescape") if isinstance(key, str) else key
 
 
+def text_of(key: Key) -> str:
+    return bytes_of(key).decode(errors="surrogateescape")
+
+
 def json_bytes(value: Any) -> bytes:
     return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
 
@@ -180,7 +203,7 @@ def key_in(doc: dict[str, Any] | str, name: str = "key") -> str:
     return _decode(doc.get(name, ""), doc.get(name + "_encoding")).decode(errors="surrogateescape")
 
 
-def _time(text: str | None) -> datetime | None:
+def time_of(text: str | None) -> datetime | None:
     if not text:
         return None
     whole, _, fraction = text.removesuffix("Z").partition(".")  # Python 3.10 takes neither Z nor any number of digits
@@ -192,7 +215,7 @@ def entry_of(key: str, doc: dict[str, Any]) -> Entry:
     docs = doc["values"] if "values" in doc else doc.get("siblings") or [doc]
     values = [
         Value(_decode(d.get("value", ""), d.get("encoding")), d.get("content_type", ""), d.get("content_encoding"),
-              _time(d.get("modified")), _time(d.get("expires")))
+              time_of(d.get("modified")), time_of(d.get("expires")))
         for d in docs if not d.get("deleted")
     ]
     return Entry(key, values, doc.get("context", ""), doc.get("etag"), doc.get("fence"), bool(doc.get("degraded")))

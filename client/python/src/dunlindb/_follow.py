@@ -1,0 +1,69 @@
+"""Watches of a key, and change feeds."""
+
+import collections
+import logging
+from collections.abc import AsyncGenerator
+
+from ._errors import DunlinError, Unavailable
+from ._keys import Keys, escape, remember
+from ._values import Entry, Key, Page, bytes_of, change_of
+
+WAIT = 30.0  # of one request: below the read timeout of common proxies
+
+log = logging.getLogger("dunlindb")
+
+
+async def watch(keys: Keys, key: Key) -> AsyncGenerator[Entry | None, None]:
+    etag, known, wait = None, False, 0.0
+    while True:
+        began = keys.io.now()
+        try:
+            _, entry = await keys.read(key, etag, wait)
+        except Unavailable as error:
+            log.warning("cannot watch %s/%r: %s; trying again", keys.bucket, key, error)
+            entry, wait = None, 0  # a node that has too many waiters still answers a plain read
+        else:
+            wait = WAIT
+        if entry and entry.siblings and not entry.etag:
+            raise DunlinError("the answer has no ETag, which a watch needs; a proxy may remove it")
+        if entry and (not known or entry.etag != etag):
+            etag, known = entry.etag, True
+            yield entry if entry.siblings else None
+        else:
+            await keys.io.sleep(began + 1 - keys.io.now())
+
+
+async def changes(keys: Keys, cursor: str | None, prefix: Key, page_size: int) -> AsyncGenerator[Page, None]:
+    etags = collections.OrderedDict[str, str | None]()  # of the latest events: several replicas report each write
+    wait = 0.0  # the first page shows at once that the follower is up to date
+    reason = None
+    while True:
+        began = keys.io.now()
+        request = keys.request("GET", "/changes/" + escape(keys.bucket), {}, wait=wait)
+        request.session = None
+        request.query = {"cursor": cursor, "prefix": bytes_of(prefix) or None, "limit": page_size, "timeout": request.query["timeout"]}
+        try:
+            call, answer = await keys.send(request)
+        except DunlinError as error:
+            if error.type == "start-over" and cursor:
+                cursor, reason = None, error.problem.get("detail")
+                etags.clear()
+            elif isinstance(error, Unavailable):
+                log.warning("cannot follow %s: %s; trying again", keys.bucket, error)
+            else:
+                raise
+            wait = 0  # a node that has too many waiters still answers at once
+            await keys.io.sleep(began + 1 - keys.io.now())
+            continue
+        doc, changes = call.parse(answer.body), []
+        for event in doc["changes"]:
+            change, etag = change_of(event), "deleted" if event.get("deleted") else event.get("etag")
+            if not etag or etags.get(change.key) != etag:
+                changes.append(change)
+            remember(etags, change.key, etag, 10_000)
+        more = doc.get("more", False)
+        yield Page(changes, doc["cursor"], more, doc.get("complete", False), doc.get("missing", []), not cursor, reason)
+        cursor, reason = doc["cursor"], None
+        if wait and not more and not doc["changes"]:
+            await keys.io.sleep(began + 1 - keys.io.now())
+        wait = 0 if more else WAIT
