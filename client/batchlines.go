@@ -103,20 +103,6 @@ func decodeResults(body []byte, want int) ([]Result, error) {
 	return out, nil
 }
 
-// decodeLine reads the answer to a batch of one operation into a.line. It returns the operation's problem.
-func (a *answer) decodeLine() error {
-	results, err := decodeResults(a.body, 1)
-	if err != nil {
-		return err
-	}
-	a.line = &results[0]
-	if p := a.line.Problem; p != nil {
-		p.Node, p.Endpoint = a.header.Get(headerNode), a.endpoint
-		return p
-	}
-	return nil
-}
-
 func decodeResult(raw json.RawMessage) (Result, error) {
 	var doc struct {
 		Status      int           `json:"status"`
@@ -134,13 +120,12 @@ func decodeResult(raw json.RawMessage) (Result, error) {
 		Repeated        bool   `json:"repeated"`
 		Node            string `json:"node"`
 		Acks            string `json:"acks"`
-		ETag            string `json:"etag"`
 	}
 	if err := json.Unmarshal(raw, &doc); err != nil {
 		return Result{}, err
 	}
 	r := Result{
-		Status: doc.Status, Context: doc.Context, ContentType: doc.ContentType, Problem: doc.Problem, Degraded: doc.Degraded, ETag: doc.ETag,
+		Status: doc.Status, Context: doc.Context, ContentType: doc.ContentType, Problem: doc.Problem, Degraded: doc.Degraded,
 		ContentEncoding: doc.ContentEncoding, SiblingCount: doc.SiblingCount, Repeated: doc.Repeated, Node: doc.Node, Acks: doc.Acks,
 	}
 	if doc.Expires != "" {

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
-	"strconv"
+	"net/http"
+	"net/url"
 	"strings"
 	"time"
 )
@@ -89,70 +89,26 @@ func (b *Bucket) putMerged(ctx context.Context, key string, value []byte, expire
 	return b.putUntil(ctx, key, value, expires, opt)
 }
 
-// putUntil is Put with an instant as expiry, which only a line of a batch can have. A ttl would depend on this machine's clock.
+// putUntil is Put with an instant as expiry. A node refuses the instant if it has just passed, or if the node runs release 0.4. The
+// value then gets the time that is left as its ttl.
 func (b *Bucket) putUntil(ctx context.Context, key string, value []byte, expires time.Time, opt Write) (*Written, error) {
 	if err := opt.check(); err != nil {
 		return nil, err
 	}
-	if err := b.checkConditions(ctx, key, opt); err != nil {
-		return nil, err
+	opt.TTL, opt.NoTTL = 0, false
+	r := &request{method: http.MethodPut, path: b.path(key), body: value, query: url.Values{"expires": {expires.Format(time.RFC3339Nano)}}}
+	if w, err := b.write(ctx, r, opt); !refusedFor(err, "expires") {
+		return w, err
 	}
-	params := opt
-	params.ReturnBody = true // or the result has no ETag
-	r, err := batchRequest([]Op{{
-		Op: "put", Bucket: b.name, Key: key, Value: value, Expires: expires, IdempotencyKey: NewIdempotencyKey(),
-		Context: opt.Context, ContentType: opt.ContentType, ContentEncoding: opt.ContentEncoding,
-	}}, Batch{Write: params})
-	if err != nil {
-		return nil, err
-	}
-	r.oneLine = true
-	a, err := b.c.do(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	if b.c.opt.Session != nil {
-		b.addToSession(ctx, key, a.line.Acks)
-	}
-	return a.line.written(opt), nil
+	opt.TTL = max(expires.Sub(estimateClock(r.answerDate)), time.Millisecond)
+	return b.Put(ctx, key, value, opt)
 }
 
-// checkConditions checks a write's conditions with a read, as a node does outside strong buckets. A batch cannot carry them.
-func (b *Bucket) checkConditions(ctx context.Context, key string, opt Write) error {
-	if opt.IfMatch == "" && opt.IfNoneMatch == "" {
-		return nil
+// estimateClock returns the time of a node that has just sent this Date. This machine's clock gives only the fraction of the second.
+func estimateClock(date string) time.Time {
+	second := httpTime(date)
+	if second.IsZero() {
+		return time.Now()
 	}
-	read := opt.read()
-	read.IfMatch, read.IfNoneMatch = opt.IfMatch, opt.IfNoneMatch
-	_, err := b.Get(ctx, key, read)
-	return err
-}
-
-// addToSession shows the session a write of a batch, whose answer has nothing for sessions. It reads so many replicas that one of
-// them has the write. If that read fails, the session's later reads ask all replicas.
-func (b *Bucket) addToSession(ctx context.Context, key, acks string) {
-	var acked, replicas int
-	if _, err := fmt.Sscanf(acks, "%d/%d", &acked, &replicas); err == nil {
-		if o, err := b.Get(ctx, key, Read{R: strconv.Itoa(replicas - acked + 1)}); err == nil && !o.Degraded {
-			return
-		}
-	}
-	b.c.opt.Session.askAllReplicas()
-}
-
-// written returns what Put with opt would have returned. r is the result of a put with ReturnBody.
-func (r *Result) written(opt Write) *Written {
-	w := &Written{
-		Context: r.Context, ETag: r.ETag, Siblings: r.SiblingCount, Node: r.Node, Acks: r.Acks, Repeated: r.Repeated, Degraded: r.Degraded,
-	}
-	switch {
-	case opt.ReturnBody && r.ETag != "":
-		w.Object = &Object{Context: r.Context, ETag: r.ETag, Siblings: r.Siblings, Node: r.Node, Acks: r.Acks, Degraded: r.Degraded}
-		if len(r.Siblings) == 0 {
-			w.Object.Siblings = []Sibling{{Value: r.Value, ContentType: r.ContentType, ContentEncoding: r.ContentEncoding, Expires: r.Expires}}
-		}
-	case r.SiblingCount > 1: // the result's context covers values that the caller has not seen
-		w.Context, w.ETag = opt.Context, ""
-	}
-	return w
+	return second.Add(min(max(time.Since(second), 0), time.Second))
 }

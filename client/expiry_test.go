@@ -3,8 +3,8 @@ package client
 import (
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,36 +42,35 @@ func TestUpdateStoresNoBrokenJSON(t *testing.T) {
 	}
 }
 
-func TestAnUpdateThatKeepsTheExpiryFailsAndRetriesLikeAPut(t *testing.T) {
-	const (
-		stored  = `{"status":200,"acks":"1/3"}`
-		busy    = `{"status":503,"problem":{"type":"urn:dunlin:problem:overloaded","outcome":"none"}}`
-		late    = `{"status":504,"problem":{"outcome":"indeterminate"}}`
-		expired = `{"status":400,"problem":{"parameter":"expires","outcome":"none"}}`
-	)
+// The node's clock is 30 years ahead of the client's.
+func TestARefusedExpiryBecomesTheTimeThatIsLeft(t *testing.T) {
+	const date = "Tue, 01 Jan 2030 00:00:00 GMT"
 	for _, x := range []struct {
-		lines []string
-		sent  string // the methods, each with its r. GET3 shows the write to the session
-		err   error
+		expires string
+		lost    bool // the answer to the first attempt
+		ttl     string
 	}{
-		{[]string{busy, late, stored}, "GET POST POST POST GET3", nil},
-		{[]string{expired, stored}, "GET POST GET POST GET3", nil},
-		{[]string{late, expired}, "GET POST POST", ErrOutcomeUnknown},
+		{"2030-01-01T01:00:00Z", false, "1h0m0s"},
+		{"2029-12-31T23:59:59Z", false, "1ms"},
+		{"2030-01-01T01:00:00Z", true, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			var sent []string
-			session := NewSession("")
-			c := scripted(t, Options{Session: session}, []string{"a"}, func(r *http.Request) (*http.Response, error) {
-				if sent = append(sent, r.Method+r.URL.Query().Get("r")); r.Method == http.MethodGet {
-					return reply(200, "", "Dunlin-Context", "c", "Dunlin-Expires", "2030-01-01T00:00:00Z", "Dunlin-Degraded", "yes"), nil
+			ttl, lose := "", x.lost
+			c := scripted(t, Options{}, []string{"a"}, func(r *http.Request) (*http.Response, error) {
+				switch ttl = r.URL.Query().Get("ttl"); {
+				case r.Method == http.MethodGet:
+					return reply(200, "", "Dunlin-Context", "c", "Dunlin-Expires", x.expires), nil
+				case lose:
+					lose = false
+					return nil, io.ErrUnexpectedEOF
+				case r.URL.Query().Get("expires") == x.expires:
+					return reply(400, `{"parameter":"expires"}`, "Content-Type", "application/json", "Date", date), nil
 				}
-				line := x.lines[0]
-				x.lines = x.lines[1:]
-				return reply(200, line), nil
+				return reply(204, ""), nil
 			})
-			_, err := c.Bucket("b").Update(t.Context(), "k", mergeTo("new"), Write{KeepTTL: true})
-			if strings.Join(sent, " ") != x.sent || !errors.Is(err, x.err) || err == nil && session.String() != hearAll {
-				t.Errorf("sent %v, want %s: %v; the session is %s", sent, x.sent, err, session)
+			_, err := c.Bucket("b").Update(t.Context(), "k", mergeTo("new"), Write{KeepTTL: true, TTL: time.Minute})
+			if ttl != x.ttl || (err != nil) != x.lost || errors.Is(err, ErrOutcomeUnknown) != x.lost {
+				t.Errorf("%+v: the last ttl is %q: %v", x, ttl, err)
 			}
 		})
 	}

@@ -64,12 +64,3 @@ func (s *Session) learn(sent string, h http.Header) {
 		s.items = append([]string{hearAll}, s.items[extra:]...)
 	}
 }
-
-// askAllReplicas makes the session's reads hear all replicas for an hour, because the session cannot name one of its writes.
-func (s *Session) askAllReplicas() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !slices.Contains(s.items, hearAll) {
-		s.items = append(s.items, hearAll)
-	}
-}

@@ -53,16 +53,12 @@ func (b *Bucket) Update(ctx context.Context, key string, merge func([]Sibling) (
 		if err != nil {
 			return last, err
 		}
-		switch w, err := b.putMerged(ctx, key, value, expires, write); {
-		case refusedFor(err, "expires") && last != nil: // the stored result has expired with its siblings
-			return last, nil
-		case refusedFor(err, "expires") && round < updateRounds: // the values have expired since the read
-		case err != nil:
+		w, err := b.putMerged(ctx, key, value, expires, write)
+		if err != nil {
 			return last, err
-		case w.Siblings < 2 || round == updateRounds:
-			return w, nil
-		default:
-			last = w
+		}
+		if last = w; w.Siblings < 2 || round == updateRounds {
+			return last, nil
 		}
 		// Clients that met here do not meet again.
 		if err := sleep(ctx, rand.N(updatePause<<round)); err != nil {
