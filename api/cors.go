@@ -10,7 +10,7 @@ const headerAllowOrigin = "Access-Control-Allow-Origin"
 
 // exposedHeaders are the headers of answers that a browser hides from a page of another origin unless they are named. A test holds
 // them against the OpenAPI document.
-const exposedHeaders = "ETag, Location, Link, Retry-After, Content-Range, Content-Encoding, WWW-Authenticate, " +
+const exposedHeaders = "ETag, Location, Link, Retry-After, Content-Range, Content-Encoding, WWW-Authenticate, Date, " +
 	"Dunlin-Acks, Dunlin-Consistency, Dunlin-Context, Dunlin-Degraded, Dunlin-Dot, Dunlin-Dropped, Dunlin-Expires, Dunlin-Fence, " +
 	"Dunlin-Missing, Dunlin-Node, Dunlin-Precondition, Dunlin-R, Dunlin-Repeated, Dunlin-Session, Dunlin-Siblings, Dunlin-Trace"
 

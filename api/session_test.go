@@ -295,7 +295,8 @@ func TestAClientsSessionGoesOnAfterManyWritesAtOnce(t *testing.T) {
 	w := newWorld(t, Options{})
 	var puts, done sync.WaitGroup
 	s := client.NewSession("")
-	c, err := client.New([]string{"http://n1"}, client.Options{HTTPClient: &http.Client{Transport: atOnce{w.handler, &puts}}, Session: s})
+	opt := client.Options{HTTPClient: &http.Client{Transport: atOnce{w.handler, &puts}}, Session: s, MaxCalls: -1}
+	c, err := client.New([]string{"http://n1"}, opt)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,12 +7,13 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 )
 
 // Touch gives a key the expiry that a Put with opt would give it, and reports whether the key had a value. The value, its type and
-// its encoding stay. The error matches ErrSiblings if the key has several values.
+// its encoding stay. The error matches ErrSiblings if the key has different values.
 //
 // Touch reads the key and writes it again, which is atomic only in a strong bucket. Elsewhere, Touch may undo a concurrent delete,
 // and in an lww bucket a concurrent put. Concurrent changes of a counter, set or document stay.
@@ -25,7 +26,7 @@ func (b *Bucket) Touch(ctx context.Context, key string, opt Write) (found bool, 
 		switch {
 		case err != nil || len(o.Siblings) == 0:
 			return false, err
-		case len(o.Siblings) > 1:
+		case slices.ContainsFunc(o.Siblings, func(s Sibling) bool { return !bytes.Equal(s.Value, o.Siblings[0].Value) }):
 			return true, ErrSiblings
 		}
 		if err := b.rewrite(ctx, key, o, opt); !errors.Is(err, ErrPrecondition) {
@@ -37,7 +38,7 @@ func (b *Bucket) Touch(ctx context.Context, key string, opt Write) (found bool, 
 	}
 }
 
-// rewrite stores the only value of o again. A typed key gets an empty change, because a put would undo the changes since the read.
+// rewrite stores the value of o again. A typed key gets an empty change, because a put would undo the changes since the read.
 func (b *Bucket) rewrite(ctx context.Context, key string, o *Object, opt Write) (err error) {
 	opt.IfMatch = "*"
 	switch v := o.Siblings[0]; {

@@ -115,8 +115,7 @@ export class Attempt {
       this.harmless = true;
       return new DunlinError(`${node.url} redirects, and the client does not follow; use the address of a node`);
     }
-    let json = parseBody(headers.get('Content-Type') ?? '', text);
-    if (this.request.oneLine && status === 200) [status, json] = [json?.[0]?.status ?? 502, json?.[0]?.problem ?? json?.[0]];
+    const json = parseBody(headers.get('Content-Type') ?? '', text);
     const empty = status === 204 || status === 304;
     const ours = empty || (json !== undefined && (headers.has('Dunlin-Node') || !this.request.writes));
     if ((ours && status < 400) || (status === 404 && hasType(json, 'absent'))) return { status, headers, json, node };

@@ -121,14 +121,13 @@ class Step {
  * Checks an operation, and returns its line.
  * @param {Operation} operation
  * @param {string} [idempotencyKey]
- * @param {Date} [expires]
  */
-export function lineOf(operation, idempotencyKey, expires) {
+function lineOf(operation, idempotencyKey) {
   const { bucket, key, context, ifAbsent, keepTtl } = operation;
   checkBucket(bucket);
   return stringify({
     bucket, key: base64(key), key_encoding: 'base64', idempotency_key: idempotencyKey, context: context || undefined,
-    if_none_match: ifAbsent ? '*' : undefined, keepttl: keepTtl, expires, ...fieldsOf(operation),
+    if_none_match: ifAbsent ? '*' : undefined, keepttl: keepTtl, ...fieldsOf(operation),
   }) + '\n';
 }
 

@@ -42,7 +42,6 @@ export const TIME_UP = 'the time is over';
  * @property {boolean} [urgent] it keeps or releases a lock, so it does not wait behind other calls
  * @property {AbortSignal} [withdraw] ends the call only while it is in the queue
  * @property {boolean} [probe] it is not about keys, so a cut-off node would answer it
- * @property {boolean} [oneLine] it is a batch whose only result counts as the answer
  * @property {import('./session.js').Session} [session] in place of the client's
  */
 

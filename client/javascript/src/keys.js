@@ -1,11 +1,11 @@
 // The requests about one key, on which buckets, watches and locks build.
 
-import { lineOf, runBatch } from './batch.js';
-import { DunlinError, OutcomeUnknown } from './errors.js';
+import { runBatch } from './batch.js';
+import { DunlinError } from './errors.js';
 import { headersOf } from './exchange.js';
 import { serializable } from './json.js';
 import { queryOf } from './options.js';
-import { Entry, bytesOf, encode, escape, etagOf, newIdempotencyKey, remember } from './values.js';
+import { Entry, encode, escape, etagOf, newIdempotencyKey, remember } from './values.js';
 
 const OBJECT = 'application/vnd.dunlin.object+json'; // values come inside JSON, so fetch unpacks none
 const MOST_VERSIONS = 4096;
@@ -13,7 +13,7 @@ const MOST_VERSIONS = 4096;
 /** @typedef {import('./values.js').Key} Key */
 /** @typedef {import('./batch.js').Change} Change */
 /** @typedef {Pick<import('./call.js').Request, 'patience' | 'urgent' | 'withdraw'>} Pace */
-/** @typedef {import('./options.js').PutOptions & Pace & {returnBody?: boolean}} Options */
+/** @typedef {import('./options.js').PutOptions & Pace & {returnBody?: boolean, expires?: Date}} Options */
 
 /**
  * @typedef {object} Written
@@ -51,7 +51,7 @@ export class Target {
   /**
    * The entry of an absent key has no siblings, but may have a context.
    * @param {Options & {wait?: number, unless?: string}} options unless: the ETag, or *, that makes the node wait
-   * @returns {Promise<{entry: Entry, strong: boolean, tag?: string, unchanged: boolean}>} tag: the ETag as it came
+   * @returns {Promise<{entry: Entry, strong: boolean, tag?: string, unchanged: boolean, date: string | null}>} tag: the ETag as it came
    */
   async read(options) {
     const { wait, unless, patience, urgent, session } = options;
@@ -61,7 +61,7 @@ export class Target {
     }, options);
     if (status !== 304 && !Array.isArray(json?.values)) throw new DunlinError(`${node.url}: the answer is not that of a node of Dunlin`);
     const tag = headers.get('ETag') ?? undefined;
-    return { entry: this.entryOf(json, headers), strong: this.note(headers), tag, unchanged: status === 304 };
+    return { entry: this.entryOf(json, headers), strong: this.note(headers), tag, unchanged: status === 304, date: headers.get('Date') };
   }
 
   /**
@@ -120,27 +120,6 @@ export class Target {
   }
 
   /**
-   * Like a put with a context, for a value that expires at a given time. Only the line of a batch can name that time.
-   * @param {import('./values.js').Input} value
-   * @param {Date} expires
-   * @param {Options & {context: string}} options
-   * @returns {Promise<Written>}
-   */
-  async putUntil(value, expires, options) {
-    const { r, w, sloppy, context, contentType, contentEncoding } = options;
-    const id = newIdempotencyKey();
-    const line = lineOf({ op: 'put', bucket: this.bucket, key: this.key, value, context, contentType, contentEncoding }, id, expires);
-    const { json } = await this.caller.send({
-      method: 'POST', path: '/batch', query: { r, w, sloppy, returnbody: true }, // a result without the body has no ETag
-      headers: { 'Content-Type': 'application/x-ndjson' }, body: bytesOf(line), writes: true, oneLine: true, since: '0',
-    }, options).catch((error) => Promise.reject(error instanceof OutcomeUnknown ? Object.assign(error, { idempotencyKey: id }) : error));
-    const siblings = json.sibling_count ?? 0;
-    // The caller does not see the other siblings, so it must not get an ETag or a context that covers them.
-    const seen = siblings > 1 ? { etag: undefined, context } : { etag: etagOf(json.etag), context: json.context ?? '' };
-    return { ...seen, siblings, fence: undefined, degraded: Boolean(json.degraded) };
-  }
-
-  /**
    * @param {Change | {op: 'get'}} change
    * @param {Options} options
    */
@@ -183,11 +162,11 @@ const versionOf = (etag) => etagOf(etag)?.match(/^"(\d{1,16})"$/)?.[1];
  * @param {Options} options
  * @returns {{method: string, query?: Record<string, unknown>, body?: Uint8Array, type?: string}}
  */
-function requestOf(change, { context, ifMatch, ifAbsent }) {
+function requestOf(change, { context, ifMatch, ifAbsent, expires }) {
   switch (change.op) {
     case 'put': {
       const blind = context === undefined && !ifMatch && !ifAbsent;
-      return { method: 'PUT', query: { replace: blind || undefined }, ...encode(change.value) };
+      return { method: 'PUT', query: { replace: blind || undefined, expires: expires?.toISOString() }, ...encode(change.value) };
     }
     case 'delete':
       return { method: 'DELETE' };

@@ -5,7 +5,6 @@ import { countdown, sleep } from './time.js';
 import { base64, encode, isJSON } from './values.js';
 
 const ROUNDS = 10; // after which siblings are left to the next update
-const MOST_EXPIRED = 20; // rounds in which one node still shows a value, and another finds that its expiry has passed
 const PAUSE = 5;
 const LONGEST_PAUSE = 250;
 
@@ -14,7 +13,7 @@ const LONGEST_PAUSE = 250;
 /** @typedef {import('./values.js').Value} Value */
 /** @typedef {import('./values.js').Input} Input */
 /** @typedef {import('./options.js').UpdateOptions} UpdateOptions */
-/** @typedef {{entry: import('./values.js').Entry, strong: boolean}} Read */
+/** @typedef {{entry: import('./values.js').Entry, strong: boolean, nodeTime: () => number}} Read */
 
 /**
  * @param {Target} target
@@ -38,7 +37,8 @@ export async function update(target, merge, options) {
  */
 export async function touch(target, options) {
   target.refuseDots('touch');
-  return Boolean(await rewrite(target, options, async ({ entry, strong }, rest) => {
+  return Boolean(await rewrite(target, options, async (read, rest) => {
+    const { entry, strong } = read;
     const { siblings, context, etag } = entry;
     if (siblings.length === 0) return undefined;
     const typed = !strong && !context;
@@ -46,8 +46,7 @@ export async function touch(target, options) {
     const equal = new Set(siblings.map((s) => base64(s.bytes()))).size === 1; // as after concurrent touches
     const value = equal ? siblings[0] : entry.value;
     const { contentType, contentEncoding } = value;
-    return replace(target, { entry, strong }, value.bytes(), { ...rest(), contentType, contentEncoding, ifMatch: etag })
-      .catch(markOutdated);
+    return replace(target, read, value.bytes(), { ...rest(), contentType, contentEncoding, ifMatch: etag }).catch(markOutdated);
   }));
 }
 
@@ -75,15 +74,15 @@ async function rewrite(target, options, write) {
   let stored;
   for (let round = 0; ; round++) {
     try {
-      const written = await write(await target.read(forReading(rest())), rest);
+      const { entry, strong, date } = await target.read(forReading(rest()));
+      const written = await write({ entry, strong, nodeTime: clockOf(date) }, rest);
       if (!written || written.siblings < 2 || round >= ROUNDS) return written ?? stored;
       stored = written;
     } catch (error) {
       // The write has taken effect, and only the merging of others' values has failed. The next update does that.
       if (stored && (error instanceof DunlinError || options.signal?.aborted)) return stored;
       if (!(error instanceof Outdated)) throw error;
-      if (stored && (round >= ROUNDS || refuses(error.cause, 'expires'))) return stored;
-      if (round >= MOST_EXPIRED && refuses(error.cause, 'expires')) throw error.cause;
+      if (stored && round >= ROUNDS) return stored;
     }
     const longest = Math.min(PAUSE * 2 ** round, stored ? Infinity : LONGEST_PAUSE);
     await sleep(Math.min(Math.random() * longest, rest().timeoutMs ?? Infinity), options.signal); // writers that met do not meet again
@@ -105,8 +104,7 @@ const refuses = (error, parameter) => !(error instanceof OutcomeUnknown) && prob
  * @returns {never}
  */
 function markOutdated(error) {
-  const outdated = error instanceof PreconditionFailed || refuses(error, 'expires');
-  throw outdated ? new Outdated('the key has changed', { cause: /** @type {Error} */ (error) }) : error;
+  throw error instanceof PreconditionFailed ? new Outdated('the key has changed') : error;
 }
 
 /**
@@ -114,9 +112,9 @@ function markOutdated(error) {
  * @param {Target} target
  * @param {Read} read
  * @param {Input} value
- * @param {import('./options.js').PutOptions} options
+ * @param {import('./keys.js').Options} options
  */
-async function replace(target, { entry: { siblings, context, etag }, strong }, value, options) {
+async function replace(target, { entry: { siblings, context, etag }, strong, nodeTime }, value, options) {
   const rest = countdown(options);
   const put = async (/** @type {typeof options} */ more) => (await target.write({ op: 'put', value }, { ...rest(), ...more })).written;
   if (strong) return put({ strong, ifMatch: etag, ifAbsent: !etag });
@@ -130,22 +128,23 @@ async function replace(target, { entry: { siblings, context, etag }, strong }, v
   }
   const latest = Math.max(...siblings.map((sibling) => sibling.expires?.getTime() ?? Infinity));
   if (!Number.isFinite(latest)) return put({ context, keepTtl: false });
-  const written = await target.putUntil(value, new Date(latest), { ...rest(), context });
-  await showToSession(target, written, forReading(rest()));
-  return written;
+  try {
+    return await put({ context, keepTtl: false, ttlMs: undefined, expires: new Date(latest) });
+  } catch (error) {
+    if (!refuses(error, 'expires') || Number.isNaN(nodeTime())) throw error;
+  }
+  // The expiry has just passed, or the node runs release 0.4.
+  return put({ context, keepTtl: false, ttlMs: Math.max(latest - nodeTime(), 1) });
 }
 
 /**
- * A session learns nothing from a batch, so it reads the key. If that read misses the write, later reads hear all replicas.
- * @param {Target} target
- * @param {Written} written
- * @param {import('./options.js').ReadOptions} options
+ * Estimates the clock of a node that has just answered. This machine's clock gives only the fraction of the second.
+ * @param {string | null} date the header of the answer; without one, the clock shows NaN
  */
-async function showToSession(target, written, options) {
-  const session = options.session ?? target.caller.session;
-  if (!session) return;
-  const seen = await target.get({ ...options, r: 'local' }).catch(() => null);
-  if (!seen || seen.etag !== written.etag) session.hearAll();
+function clockOf(date) {
+  const second = Date.parse(date ?? '');
+  const offset = Math.min(Math.max(Date.now(), second), second + 1000) - Date.now();
+  return () => Date.now() + offset;
 }
 
 /**

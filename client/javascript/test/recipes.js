@@ -165,9 +165,7 @@ recipe('sessions: one for each user', async () => {
     const session = new Session(cookie);
     const comments = db.bucket(name, { session });
     await comments.update(key, ([old]) => `${old.text()} two`, { keepTtl: true });
-    const on = { bucket: name, key };
-    const results = await db.batch([{ ...on, op: 'get' }, { ...on, op: 'put', value: 'three' }, { ...on, op: 'get' }], { session });
-    assert.deepEqual(results.map((r) => r.error ?? r.entry?.text()), ['one two', undefined, 'three']);
+    assert.equal((await comments.get(key)).text(), 'one two');
   });
 });
 

@@ -25,13 +25,6 @@
  * @returns {Promise<Result[]>}
  */
 export function runBatch(caller: import('./caller.js').Caller, operations: Operation[], options: import('./options.js').WriteOptions): Promise<Result[]>;
-/**
- * Checks an operation, and returns its line.
- * @param {Operation} operation
- * @param {string} [idempotencyKey]
- * @param {Date} [expires]
- */
-export function lineOf(operation: Operation, idempotencyKey?: string | undefined, expires?: Date | undefined): string;
 export type Change = {
     op: 'put';
     value: import('./values.js').Input;

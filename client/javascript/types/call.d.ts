@@ -30,7 +30,6 @@ export const TIME_UP: "the time is over";
  * @property {boolean} [urgent] it keeps or releases a lock, so it does not wait behind other calls
  * @property {AbortSignal} [withdraw] ends the call only while it is in the queue
  * @property {boolean} [probe] it is not about keys, so a cut-off node would answer it
- * @property {boolean} [oneLine] it is a batch whose only result counts as the answer
  * @property {import('./session.js').Session} [session] in place of the client's
  */
 /** @typedef {import('./attempt.js').Answer & {unsure: boolean}} Answer unsure: an earlier attempt may have had an effect */
@@ -140,10 +139,6 @@ export type Request = {
      * it is not about keys, so a cut-off node would answer it
      */
     probe?: boolean | undefined;
-    /**
-     * it is a batch whose only result counts as the answer
-     */
-    oneLine?: boolean | undefined;
     /**
      * in place of the client's
      */

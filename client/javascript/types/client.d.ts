@@ -43,11 +43,12 @@ export class Dunlin {
     /**
      * Does operations in one request, and returns a result for each. **Check the error of each result:** a batch is no transaction.
      * A batch that writes a key after another operation on that key is not repeated after it may have had an effect.
-     * With the option session, each operation is a request of its own.
+     * Sessions do not cover batches.
      * @param {import('./batch.js').Operation[]} operations
-     * @param {import('./options.js').ReadOptions & import('./options.js').Storing & {since?: string}} [options] for each operation
+     * @param {Omit<import('./options.js').ReadOptions, 'session'> & import('./options.js').Storing & {since?: string}} [options]
+     *   for each operation
      */
-    batch(operations: import('./batch.js').Operation[], options?: (import("./call.js").CallOptions & import("./options.js").Quorum & import("./options.js").Storing & {
+    batch(operations: import('./batch.js').Operation[], options?: (Omit<import("./options.js").ReadOptions, "session"> & import("./options.js").Storing & {
         since?: string | undefined;
     }) | undefined): Promise<import("./batch.js").Result[]>;
     /** Ends all calls, watches and probes. Locks that are held are lost, and expire. An idle client need not be closed. */

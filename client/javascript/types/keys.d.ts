@@ -1,7 +1,7 @@
 /** @typedef {import('./values.js').Key} Key */
 /** @typedef {import('./batch.js').Change} Change */
 /** @typedef {Pick<import('./call.js').Request, 'patience' | 'urgent' | 'withdraw'>} Pace */
-/** @typedef {import('./options.js').PutOptions & Pace & {returnBody?: boolean}} Options */
+/** @typedef {import('./options.js').PutOptions & Pace & {returnBody?: boolean, expires?: Date}} Options */
 /**
  * @typedef {object} Written
  * @property {string | undefined} etag of the key after the write; undefined after a delete, or if the key has other values, too
@@ -30,10 +30,11 @@ export class Target {
     /**
      * The entry of an absent key has no siblings, but may have a context.
      * @param {Options & {wait?: number, unless?: string}} options unless: the ETag, or *, that makes the node wait
-     * @returns {Promise<{entry: Entry, strong: boolean, tag?: string, unchanged: boolean}>} tag: the ETag as it came
+     * @returns {Promise<{entry: Entry, strong: boolean, tag?: string, unchanged: boolean, date: string | null}>} tag: the ETag as it came
      */
     read(options: import("./call.js").CallOptions & import("./options.js").Quorum & import("./options.js").Storing & import("./options.js").Repeating & import("./options.js").Conditions & import("./options.js").Content & Pace & {
         returnBody?: boolean | undefined;
+        expires?: Date | undefined;
     } & {
         wait?: number | undefined;
         unless?: string | undefined;
@@ -42,6 +43,7 @@ export class Target {
         strong: boolean;
         tag?: string | undefined;
         unchanged: boolean;
+        date: string | null;
     }>;
     /**
      * @param {any} json
@@ -62,18 +64,6 @@ export class Target {
         written: Written;
         count: number;
     }>;
-    /**
-     * Like a put with a context, for a value that expires at a given time. Only the line of a batch can name that time.
-     * @param {import('./values.js').Input} value
-     * @param {Date} expires
-     * @param {Options & {context: string}} options
-     * @returns {Promise<Written>}
-     */
-    putUntil(value: import('./values.js').Input, expires: Date, options: import("./call.js").CallOptions & import("./options.js").Quorum & import("./options.js").Storing & import("./options.js").Repeating & import("./options.js").Conditions & import("./options.js").Content & Pace & {
-        returnBody?: boolean | undefined;
-    } & {
-        context: string;
-    }): Promise<Written>;
     /**
      * @param {Change | {op: 'get'}} change
      * @param {Options} options
@@ -98,6 +88,7 @@ export type Change = import('./batch.js').Change;
 export type Pace = Pick<import('./call.js').Request, 'patience' | 'urgent' | 'withdraw'>;
 export type Options = import('./options.js').PutOptions & Pace & {
     returnBody?: boolean;
+    expires?: Date;
 };
 export type Written = {
     /**

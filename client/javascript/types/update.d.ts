@@ -3,7 +3,7 @@
 /** @typedef {import('./values.js').Value} Value */
 /** @typedef {import('./values.js').Input} Input */
 /** @typedef {import('./options.js').UpdateOptions} UpdateOptions */
-/** @typedef {{entry: import('./values.js').Entry, strong: boolean}} Read */
+/** @typedef {{entry: import('./values.js').Entry, strong: boolean, nodeTime: () => number}} Read */
 /**
  * @param {Target} target
  * @param {(siblings: Value[]) => Input | Promise<Input>} merge
@@ -24,4 +24,5 @@ export type UpdateOptions = import('./options.js').UpdateOptions;
 export type Read = {
     entry: import('./values.js').Entry;
     strong: boolean;
+    nodeTime: () => number;
 };

@@ -96,6 +96,15 @@ class Live(unittest.TestCase):
             self.assertTrue(b.touch("k", math.inf))
             self.assertEqual([(v.json(), v.expires) for v in self.read(b).siblings], [(value, None)])
 
+    def test_touch_merges_equal_siblings(self) -> None:
+        b = self.bucket()
+        for _ in range(2):
+            b.put("k", "1", context="")
+        self.assertTrue(b.touch("k", 60))
+        self.assertEqual(self.read(b).text, "1")
+        b.put("k", "2", context="")
+        self.assertRaises(dunlindb.Siblings, b.touch, "k", 60)
+
     def test_a_value_that_is_too_large_gets_the_nodes_answer(self) -> None:
         self.assertRaisesRegex(dunlindb.DunlinError, "413", self.bucket().put, "k", bytes(64 << 20))
 

@@ -73,7 +73,7 @@ class Bucket:
         return await _update.update(self._keys, key, merge, form, ttl, keep_ttl)
 
     async def touch(self, key: Key, ttl: Duration | None = None) -> bool:
-        """Gives the key a new lifetime, by default the bucket's. Reports whether the key had a value. Raises Siblings for several.
+        """Gives the key a new lifetime, by default the bucket's. Reports whether the key had a value. Raises Siblings if values differ.
 
         In a bucket that is neither typed nor strong, touch writes the value again, which can conflict with a concurrent write.
         """

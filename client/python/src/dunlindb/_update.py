@@ -133,12 +133,15 @@ async def update(keys: Keys, key: Key, merge: Callable[[list[Value]], Any], form
 
 
 async def touch(keys: Keys, key: Key, ttl: Duration | None) -> bool:
-    end, query = _end(keys), {"ttl": duration_text(ttl)}
+    end, query, stored = _end(keys), {"ttl": duration_text(ttl)}, False
     for turn in itertools.count():
         answer, entry = await keys.read(key)
         if not entry or not entry.siblings:
             break
-        value = entry._only()
+        equal = len({sibling.value for sibling in entry.siblings}) == 1  # as after concurrent touches
+        if stored and not equal:
+            break
+        value = entry.siblings[0] if equal else entry._only()
         headers = {"Content-Type": value.content_type, "Content-Encoding": value.content_encoding, "If-Match": "*"}
         if answer.strong or entry.context:
             request = keys.write("PUT", key, query, headers | {"If-Match": entry.etag or ""}, value.value)
@@ -149,10 +152,12 @@ async def touch(keys: Keys, key: Key, ttl: Duration | None) -> bool:
         else:
             request = keys.write("POST", key, query | {"add": "0"}, headers)
         try:
-            await keys.send(request)
-            return True
+            _, answer = await keys.send(request)
+            stored = True
+            if answer.facts()["sibling_count"] < 2 or turn >= ROUNDS:
+                break
         except PreconditionFailed:
             if keys.io.now() >= end:
                 raise
         await _back_off(keys, min(turn, 6))
-    return False
+    return stored
