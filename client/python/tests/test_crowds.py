@@ -126,3 +126,31 @@ class Locks(unittest.TestCase):
                 await cancel_like_anyio(holder)
                 await asyncio.sleep(1)
                 self.assertFalse(key.holder, (milliseconds, turns))
+
+    @virtual
+    async def test_a_new_lock_passes_a_full_queue(self, w: World) -> None:
+        w.script = [lambda sent: FOREVER if sent.method == "GET" else TAKEN]
+        calls = asyncio.gather(*(w.bucket.get("k") for _ in range(200)), return_exceptions=True)
+        await asyncio.sleep(0.5)
+        async with w.bucket.lock("k"):
+            self.assertLess(clock(), 1)
+        await calls
+
+    @virtual
+    async def test_cancelled_acquires_in_the_queue_send_nothing(self, w: World) -> None:
+        w.script = [lambda sent: 1 if clock() < 1 else TAKEN]
+        takers = [asyncio.create_task(w.bucket.lock(str(i)).acquire()) for i in range(300)]
+        await asyncio.sleep(0.5)
+        for taker in takers:
+            taker.cancel()
+        await asyncio.wait(takers)
+        self.assertEqual(sorted(sent.method for sent in w.sent), ["DELETE"] * 100 + ["PUT"] * 100)
+
+    @virtual
+    async def test_all_waiters_learn_of_a_revoked_token_at_once(self, w: World) -> None:
+        w.script = [TAKEN, problem(401, "unauthenticated")]
+        locks = [w.bucket.lock("k") for _ in range(20)]
+        errors = await asyncio.gather(*(lock.acquire() for lock in locks), return_exceptions=True)
+        self.assertEqual(({type(error) for error in errors[1:]}, int(clock())), ({dunlindb.Forbidden}, 0))
+        w.script = [TAKEN]
+        await locks[0].release()

@@ -12,7 +12,7 @@ import warnings
 from unittest import mock
 
 import dunlindb
-from server import Served
+from server import Handler, Served
 
 
 class Sockets(Served):
@@ -65,7 +65,7 @@ class Sockets(Served):
                 self.assertRaisesRegex(dunlindb.DunlinError, "deadline", bucket.put, "k", bytes(size))
         resolved = threading.Event()
         self.addCleanup(resolved.set)
-        with mock.patch("socket.getaddrinfo", lambda *_, **__: resolved.wait() and []):
+        with mock.patch("socket.getaddrinfo", lambda *_: resolved.wait() and []):  # that of eventlet has other keywords
             self.assertRaisesRegex(dunlindb.Unavailable, "deadline", dunlindb.Client("localhost").bucket("b", deadline=0.1).get, "k")
 
     def test_a_host_may_have_dead_addresses(self) -> None:
@@ -129,3 +129,34 @@ class Sockets(Served):
                 self.expect("left")
 
         asyncio.run(main())
+
+    def test_a_holder_that_is_cancelled_at_shutdown_releases_its_lock(self) -> None:
+        async def hold(db: dunlindb.asyncio.Client, taken: asyncio.Event) -> None:
+            async with db.bucket("b").lock("k") as lock:
+                taken.set()
+                await lock.lost.wait()
+
+        async def main(close: bool) -> None:
+            db, taken = dunlindb.asyncio.Client(self.url), asyncio.Event()
+            holder = asyncio.create_task(hold(db, taken))
+            await taken.wait()
+            holder.cancel()
+            if close:
+                await db.aclose()
+
+        for close in True, False:
+            asyncio.run(main(close))
+            self.assertEqual(Handler.writes[-1][0], "DELETE")
+
+    def test_held_locks_share_one_thread_and_are_lost_with_the_client(self) -> None:
+        locks = [self.bucket.lock(str(i), ttl=3600) for i in range(20)]
+        for lock in locks:
+            lock.acquire()
+        self.assertEqual([thread.name for thread in threading.enumerate()].count("dunlindb"), 1)
+        self.db.close()
+        self.assertTrue(all(lock.lost.wait(60) for lock in locks))
+
+    def test_a_lock_that_no_thread_can_renew_is_not_taken(self) -> None:
+        with mock.patch("dunlindb._runner.start_thread", return_value=None):
+            self.assertRaisesRegex(dunlindb.Unavailable, "thread", self.bucket.lock("k").acquire)
+        self.assertEqual([method for method, _ in Handler.writes], ["PUT", "DELETE"])

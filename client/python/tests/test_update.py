@@ -1,16 +1,17 @@
 """What update stores."""
 
+import asyncio
 import unittest
 from typing import Any
 
 from dunlindb._http import Answer
-from world import World, answer, virtual
+from world import Sent, World, answer, problem, value, virtual
 
 JSON, TEXT = "application/json", "text/plain; charset=utf-8"
 
 
 def found(*values: dict[str, str]) -> Answer:
-    doc = {"context": "c", "values": [{"value": '"new"', "content_type": JSON, **value} for value in values]}
+    doc = {"context": "c", "values": [{"value": '"new"', "content_type": JSON, **fields} for fields in values]}
     return answer(200, doc, Date="Sat, 01 Jan 2000 00:00:00 GMT")
 
 
@@ -50,3 +51,27 @@ class Update(unittest.TestCase):
         w.script = [found({"expires": "2000-01-01T00:01:00Z"}), answer(400, {"parameter": "expires"}), answer(204)]
         await w.bucket.update("k", lambda _: 1, keep_ttl=True)
         self.assertAlmostEqual(float(w.sent[-1].query["ttl"][:-1]), 59, 1)
+
+    @virtual
+    async def test_updates_of_one_key_take_turns_after_a_conflict(self, w: World) -> None:
+        count = 1
+
+        def strong_key(sent: Sent) -> Answer:
+            nonlocal count
+            if sent.method == "GET":
+                return value(str(count), ETag=f'"{count}"', Dunlin_Consistency="strong")
+            if sent.headers["If-Match"] != f'"{count}"':
+                return problem(412, "precondition")
+            count = int(sent.body)
+            return answer(204)
+
+        w.script = [strong_key]
+        await asyncio.gather(*(w.bucket.update("k", lambda old: old[0].json() + 1) for _ in range(300)))
+        self.assertEqual(count, 301)
+        self.assertLess(len(w.sent), 5 * 300)
+
+    @virtual
+    async def test_update_reads_again_if_others_have_filled_the_key(self, w: World) -> None:
+        w.script = [found({}), problem(409, "too-many-siblings"), found({}, {}), answer(204)]
+        await w.bucket.update("k", len)
+        self.assertEqual(w.sent[-1].body, b"2")

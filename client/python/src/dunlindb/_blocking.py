@@ -17,9 +17,10 @@ from . import asyncio as aio
 from ._client import Base
 from ._errors import DunlinError
 from ._nodes import MAX_CALLS, Nodes
+from ._runner import Task
 from ._runtime import T, Work
 from ._session import Session
-from ._threads import Task, Threads
+from ._threads import Threads
 from ._values import Duration, Key, Value, Written
 
 P = ParamSpec("P")
@@ -176,8 +177,15 @@ class Lock(_Twin):
         return self
 
     def __exit__(self, kind: object, *_: object) -> None:
-        with contextlib.suppress(*([DunlinError] if kind else [])):  # the block's own exception says more
+        try:
             self.release()
+        except DunlinError:
+            if not kind:  # the block's own exception says more
+                raise
+        except BaseException:  # an interrupt may have come before the release began
+            with contextlib.suppress(DunlinError):
+                self.release()
+            raise
 
     def acquire(self) -> None:
         self._pid = self._pid or os.getpid()

@@ -3,6 +3,7 @@
 import json
 import math
 import random
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote, urlencode
@@ -11,6 +12,7 @@ from ._attempt import Attempt, Ending, Limits
 from ._errors import DunlinError, Unavailable, did_nothing, error_of, is_busy, may_pass, unknown
 from ._http import Answer
 from ._nodes import Health, Node, Nodes
+from ._queue import Lane
 from ._session import Session
 from ._values import duration_text
 
@@ -41,7 +43,8 @@ class Request:
     work: float = NODE_TIMEOUT  # that the node may need
     deadline: float | None = None  # of the call, beside wait
     patience: float = math.inf  # of a lock: bounds each attempt, and exempts it from the budget
-    renews: bool = False  # of a lock that is held: the call does not queue behind ordinary calls
+    lane: Lane = Lane.CALLS
+    on_attempt: Callable[[], None] | None = None
     until: float = math.inf  # of a lock: the time at which the call ends at the latest
 
 
@@ -60,6 +63,7 @@ class Call:
             self.default = self.began + self.limit
         else:
             self.deadline = min(self.began + self.limit, request.until)
+        self.last_chance: float | None = None  # in the queue
         self.tries = 0
         self.misses = 0  # attempts that have missed a limit
         self.left = False  # an attempt has left its node after a probe
@@ -89,7 +93,7 @@ class Call:
             raise self._explain(DunlinError(f"{self.node.url}: the answer is not the JSON of a node of Dunlin")) from None
 
     async def _queue(self) -> Answer:
-        queue = self.nodes.renewals if self.request.renews else self.nodes.calls
+        queue = self.nodes.queues[self.request.lane]
         if not await queue.enter(self._patience):
             raise Unavailable(f"{self._overdue()} while the call waited behind other calls of this client")
         try:
@@ -100,7 +104,10 @@ class Call:
 
     def _patience(self) -> float:
         """Returns how much longer the call waits for a place. The default deadline begins anew whenever another call gets an answer."""
-        return min(self.deadline, max(self.default, self.nodes.moved + self.limit)) - self.io.now()
+        now, end = self.io.now(), max(self.default, self.nodes.moved + self.limit)
+        if now >= end and self.last_chance is None:  # after a pause of the process, answers may be waiting unread
+            self.last_chance = now + min(now - end, 1)
+        return min(self.deadline, max(end, self.last_chance or end)) - now
 
     def _rest(self) -> float:
         return min(self.deadline, self.default) - self.io.now()
@@ -164,6 +171,8 @@ class Call:
         query = {name: "true" if value is True else value for name, value in query.items() if value is not None and value is not False}
         target = request.path + ("?" + urlencode(query, quote_via=quote) if query else "")
         self.adds_load = False
+        if request.on_attempt:
+            request.on_attempt()
         try:
             sending = node.connections.send(request.method, target, headers, request.body, attempt.progress)
             answer = await self.io.watch(sending, attempt.check)
@@ -176,7 +185,7 @@ class Call:
         if error and may_pass(error):
             self.adds_load = True
             node.fail(Health.GOOD if is_busy(error) else Health.DOUBTED, answer.retry_after())
-        elif not request.wait and not request.renews:
+        elif not request.wait and request.lane is not Lane.HELD_LOCKS:
             self.nodes.moved = self.io.now()
         if error:
             raise error

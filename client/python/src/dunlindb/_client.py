@@ -19,7 +19,7 @@ from ._errors import DunlinError
 from ._keys import Keys
 from ._lock import RELEASE_LIMIT
 from ._nodes import MAX_CALLS, Nodes
-from ._runtime import Runtime
+from ._runtime import Job, Runtime
 from ._session import Session
 from ._tasks import Tasks
 from ._values import Duration, duration_text, seconds
@@ -99,6 +99,7 @@ class Client(Base):
     """
 
     _state: tuple[int, Tasks, Nodes] | None = None  # with the id of its process
+    _closing: Job | None = None
 
     async def __aenter__(self) -> Client:
         return self
@@ -110,14 +111,14 @@ class Client(Base):
         """Waits for locks that are being released, ends the probes, and closes idle connections. Attempts that are under way go on."""
         if not self._closed:
             io, nodes = self._current()
-            await io.shield(self._close(io, nodes, io.shielded())).result()
+            self._closing = self._closing or io.shield(self._close(io, nodes))
+            await self._closing.result()
 
-    async def _close(self, io: Tasks, nodes: Nodes, releases: set[asyncio.Task[None]]) -> None:
+    async def _close(self, io: Tasks, nodes: Nodes) -> None:
         try:
-            if releases:
-                await asyncio.wait(releases, timeout=RELEASE_LIMIT)
+            await io.finish_locks(RELEASE_LIMIT)
         except asyncio.CancelledError:  # asyncio.run is ending, and a cancelled release tries once more
-            await asyncio.wait(releases, timeout=RELEASE_LIMIT)
+            await io.finish_locks(RELEASE_LIMIT)
             raise
         finally:
             self._closed = True
@@ -140,7 +141,7 @@ class Client(Base):
             nodes.disconnect()
         io = Tasks()
         nodes = self._new_nodes(io)
-        self._state = os.getpid(), io, nodes
+        self._state, self._closing = (os.getpid(), io, nodes), None
         return io, nodes
 
 

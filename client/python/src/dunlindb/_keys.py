@@ -12,6 +12,7 @@ from ._call import NODE_TIMEOUT, Call, Request
 from ._errors import DunlinError
 from ._http import Answer
 from ._nodes import Nodes
+from ._queue import Lane
 from ._runtime import Runtime
 from ._session import Session
 from ._values import Duration, Entry, Key, Name, bytes_of, duration_text, entry_of, new_idempotency_key, seconds, text_of, version_of
@@ -33,7 +34,7 @@ class Keys:
     deadline: Duration | None
     session: Session | None
     patience: float = math.inf
-    renews: bool = False
+    lane: Lane = Lane.CALLS
     until: float = math.inf
 
     @property
@@ -52,7 +53,7 @@ class Keys:
         return Request(
             method, path, common | query, writes=writes, session=self.session, wait=wait, patience=self.patience + wait,
             work=NODE_TIMEOUT if self.timeout is None else seconds(self.timeout),
-            deadline=None if self.deadline is None else seconds(self.deadline), renews=self.renews, until=self.until,
+            deadline=None if self.deadline is None else seconds(self.deadline), lane=self.lane, until=self.until,
         )
 
     def write(

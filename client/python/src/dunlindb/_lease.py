@@ -8,6 +8,7 @@ import re
 from ._call import Request
 from ._errors import DunlinError, LockHeld, LockLost, OutcomeUnknown, PreconditionFailed
 from ._keys import Keys
+from ._queue import Lane
 from ._values import Entry, Holder, Key, duration_text, version_of, written_of
 
 GONE = "the lock was lost: its key has expired, or was deleted or overwritten"
@@ -29,7 +30,7 @@ class Lease:
 
     async def create(self) -> float:
         """Returns the time from which the ttl counts at the earliest. Raises LockHeld if the key is somebody else's."""
-        self._version, self.may_exist = 0, True
+        self._version = 0
         try:
             since = await self._store(self._keys)
             while self._keys.io.now() - since > self._ttl / 2:  # the answer was slow, so little may be left of the ttl
@@ -47,7 +48,7 @@ class Lease:
         """Repeats a creation that got no answer. After the answer, the first attempt cannot take effect behind the holder's back."""
         if self._unsettled:
             with contextlib.suppress(DunlinError):
-                await self._put(dataclasses.replace(self._unsettled, unsure=True, renews=True, until=until))
+                await self._put(dataclasses.replace(self._unsettled, unsure=True, lane=Lane.HELD_LOCKS, until=until))
 
     async def delete(self, until: float) -> None:
         """Deletes the key if it is still this holder's, and raises LockLost if it is not."""
@@ -68,7 +69,7 @@ class Lease:
             raise LockLost(GONE)
 
     def _urgent(self, until: float) -> Keys:
-        return dataclasses.replace(self._keys, renews=True, until=until)
+        return dataclasses.replace(self._keys, lane=Lane.HELD_LOCKS, until=until)
 
     async def _store(self, keys: Keys) -> float:
         while True:
@@ -85,9 +86,11 @@ class Lease:
                     raise LockHeld("the lock was held by somebody else") from None
 
     async def _put(self, request: Request) -> None:
-        self._unsettled = None if self._version else request
+        def record_attempt() -> None:
+            self.may_exist, self._unsettled = True, None if self._version else request
+
         try:
-            _, answer = await self._keys.send(request)
+            _, answer = await self._keys.send(dataclasses.replace(request, on_attempt=record_attempt))
         except DunlinError as error:
             if not isinstance(error, OutcomeUnknown):
                 self._unsettled = None

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from ._errors import Unavailable
 from ._http import Connections, Progress
-from ._queue import Line, Queue
+from ._queue import Lane, Line, Queue
 from ._runtime import Runtime, Signal
 
 PROBE_LIMIT = 1.0  # for the answer, and between two probes of a node
@@ -137,9 +137,10 @@ class Nodes:
     def __init__(self, io: Runtime, urls: list[str], tls: ssl.SSLContext | None, token: str | None, max_calls: int) -> None:
         self.io = io
         self.all = [Node(io, url, Connections(io, url, tls, token, max(max_calls, MAX_CALLS))) for url in urls]
-        self.calls, self.renewals = Queue(io, max_calls), Queue(io, MAX_CALLS)
+        self.queues = {lane: Queue(io, max_calls if lane is Lane.CALLS else MAX_CALLS) for lane in Lane}
         self.moved = NEVER  # when a call last showed that waiting in these queues is worthwhile
         self.lines: weakref.WeakValueDictionary[str, Line] = weakref.WeakValueDictionary()  # by the path of the lock
+        self.rivals: weakref.WeakValueDictionary[str, Queue] = weakref.WeakValueDictionary()  # updates that met, by their path
         self.versions: collections.OrderedDict[str, int] = collections.OrderedDict()  # of recently used strong keys, for since
         self.closed = False
         self._searches: set[Signal] = set()  # of the calls that wait for the end of any probe

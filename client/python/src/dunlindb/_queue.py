@@ -1,9 +1,18 @@
 """Places for a bounded number of callers."""
 
 import collections
+import enum
 from collections.abc import Callable
 
 from ._runtime import Runtime, Signal
+
+
+class Lane(enum.Enum):
+    """Each lane has a queue of its own, so that a backlog of calls delays no lock, and a backlog of new locks no renewal."""
+
+    CALLS = enum.auto()
+    NEW_LOCKS = enum.auto()
+    HELD_LOCKS = enum.auto()
 
 
 class Queue:

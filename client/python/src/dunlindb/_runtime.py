@@ -6,6 +6,7 @@ that block, so there the rules run on the caller's thread, without an event loop
 
 import socket
 from collections.abc import Callable, Coroutine
+from dataclasses import dataclass
 from typing import Any, Protocol, TypeAlias, TypeVar
 
 T = TypeVar("T")
@@ -31,10 +32,19 @@ class Job(Protocol):
     """Work that the cancellation of its creator does not reach."""
 
     async def result(self) -> None:
-        """Waits for a job of Runtime.shield, and raises the job's error."""
+        """Waits for the job, and raises the job's error."""
 
     async def stop(self, grace: float = 0) -> None:
         """Gives the job some seconds to end, then cancels the job, and waits for its end."""
+
+
+@dataclass(frozen=True, eq=False)
+class Renewals:
+    """What a held lock needs in the background."""
+
+    due: Callable[[], float]  # the time of the next renewal
+    renew: Callable[[], Work[bool]]  # reports whether the renewals go on
+    ended: Callable[[], None]
 
 
 class Runtime(Protocol):
@@ -47,8 +57,8 @@ class Runtime(Protocol):
     def probe(self, work: Work[None]) -> None:
         """Runs short work in the background. The closing of the client cancels the work."""
 
-    def renew(self, work: Work[None]) -> Job:
-        """Runs lasting work in the background."""
+    def renew(self, renewals: Renewals) -> Callable[[], Work[None]]:
+        """Begins the renewals, and returns the function that stops them."""
 
     def shield(self, work: Work[None]) -> Job:
         """Runs work that should finish although the caller is cancelled. The caller must await the result."""

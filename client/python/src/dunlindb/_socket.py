@@ -42,7 +42,9 @@ class Socket:
         self._open.discard(self._sock)
         self._sock.close()
 
-    __del__ = close  # of a forgotten client
+    def __del__(self) -> None:
+        if hasattr(self, "_sock"):  # an interrupt may have ended __init__
+            self.close()
 
 
 class SecureSocket(Socket):

@@ -3,9 +3,10 @@
 import asyncio
 import math
 import socket
+from collections.abc import Callable
 from typing import Any
 
-from ._runtime import Address, Check, Signal, T, Work
+from ._runtime import Address, Check, Renewals, Signal, T, Work
 
 
 def clock() -> float:
@@ -79,14 +80,27 @@ class Tasks:
     def probe(self, work: Work[None]) -> None:
         Job(work, self._probes)
 
-    def renew(self, work: Work[None]) -> Job:
-        return Job(work, self._renewals)
+    def renew(self, renewals: Renewals) -> Callable[[], Work[None]]:
+        return Job(self._repeat(renewals), self._renewals).stop
+
+    async def _repeat(self, renewals: Renewals) -> None:
+        try:
+            while True:
+                await self.sleep(renewals.due() - self.now())
+                if not await renewals.renew():
+                    return
+        finally:
+            renewals.ended()
 
     def shield(self, work: Work[None]) -> Job:
         return Job(work, self._shielded)
 
-    def shielded(self) -> "set[asyncio.Task[None]]":
-        return self._shielded.copy()
+    async def finish_locks(self, limit: float) -> None:
+        """Waits for releases. A holder that was just cancelled needs some turns of the loop to begin its release."""
+        if self._renewals:
+            await asyncio.wait(self._renewals, timeout=0.1)
+        if others := self._shielded - {asyncio.current_task()}:
+            await asyncio.wait(others, timeout=limit)
 
     async def stop_probes(self) -> None:
         for task in list(self._probes):

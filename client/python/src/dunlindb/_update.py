@@ -15,6 +15,7 @@ from ._call import DEADLINE
 from ._errors import DunlinError, OutcomeUnknown, PreconditionFailed
 from ._http import Answer
 from ._keys import Keys
+from ._queue import Queue
 from ._values import Duration, Entry, Key, Missing, Value, Written, body_of, duration_text, seconds, version_of, written_of
 
 ROUNDS = 10  # after which siblings are left to the next update
@@ -49,9 +50,11 @@ def _is_broken_json(content_type: str, body: bytes) -> bool:
     media = content_type.partition(";")[0].strip().lower()
     if media == "application/json" or media.endswith("+json"):
         try:
-            json.loads(body, parse_int=str, parse_constant=int)  # JSON has integers of any length, and no NaN
+            json.loads(body.decode(), parse_int=str, parse_constant=int)  # JSON has integers of any length, and no NaN
         except ValueError:
             return True
+        except RecursionError:  # too deep for Python, but maybe not for the reader
+            pass
     return False
 
 
@@ -106,28 +109,46 @@ async def _back_off(keys: Keys, doublings: int) -> None:
     await keys.io.sleep(random.uniform(0, 0.005 * 2**doublings))
 
 
+def _lost_race(error: DunlinError, turn: int) -> bool:
+    """Reports whether a write has stored nothing, because others have written since the read."""
+    crowded = error.type in ("too-many-siblings", "siblings-too-large") and not isinstance(error, OutcomeUnknown)
+    return isinstance(error, PreconditionFailed) or crowded and turn < ROUNDS
+
+
+async def _await_rivals(keys: Keys, key: Key, end: float, stack: contextlib.ExitStack) -> None:
+    """After a conflict, a client's updates of one key take turns until the end. Otherwise only one of them would win each round."""
+    nodes = keys.nodes()
+    rivals = nodes.rivals.setdefault(keys.path(key), Queue(nodes.io, 1))
+    if await rivals.enter(lambda: end - nodes.io.now()):
+        stack.callback(rivals.leave)
+
+
 async def update(keys: Keys, key: Key, merge: Callable[[list[Value]], Any], form: Format, ttl: Duration | None, keep_ttl: bool) -> Written:
     last: Written | None = None
     end = _end(keys)
-    for turn in itertools.count():
-        try:
-            reading = Reading(keys, *await keys.read(key))
-        except DunlinError:
-            if last:  # a result is stored, though not alone
-                return last
-            raise
-        merged = merge(list(reading.entry.siblings))
-        value = form.value_of(await merged if inspect.isawaitable(merged) else merged, reading.entry.siblings)
-        try:
-            last = await reading.replace(value, ttl, keep_ttl)
-        except DunlinError as error:
-            if last:
-                return last
-            if not isinstance(error, PreconditionFailed) or keys.io.now() >= end:
+    with contextlib.ExitStack() as stack:
+        for turn in itertools.count():
+            try:
+                reading = Reading(keys, *await keys.read(key))
+            except DunlinError:
+                if last:  # a result is stored, though not alone
+                    return last
                 raise
-        if last and (last.siblings < 2 or turn == ROUNDS):
-            break
-        await _back_off(keys, min(turn, 6 if reading.strong else 10))
+            merged = merge(list(reading.entry.siblings))
+            value = form.value_of(await merged if inspect.isawaitable(merged) else merged, reading.entry.siblings)
+            try:
+                last = await reading.replace(value, ttl, keep_ttl)
+            except DunlinError as error:
+                if last:
+                    return last
+                if not _lost_race(error, turn) or keys.io.now() >= end:
+                    raise
+            if last and (last.siblings < 2 or turn >= ROUNDS):
+                break
+            if turn == 0 and not last:
+                await _await_rivals(keys, key, end, stack)
+                end = _end(keys) if keys.deadline is None else end
+            await _back_off(keys, min(turn, 6 if reading.strong else 10))
     assert last
     return last
 
