@@ -72,7 +72,7 @@ func (c *Client) retry(ctx context.Context, r *request) (*answer, error) {
 	k := &call{c: c, r: r, place: place{queue: c.queueOf(r)}, unsure: r.unsure}
 	_, bounded := ctx.Deadline()
 	impatient := !bounded && !c.patient()
-	if err := k.place.acquire(ctx, ticket{impatient: impatient}); err != nil {
+	if err := k.place.acquire(ctx, ticket{impatient: impatient, withdrawn: r.withdrawn}); err != nil {
 		return nil, k.failure(err)
 	}
 	defer k.place.release()

@@ -95,3 +95,19 @@ func TestResultsSurviveJSON(t *testing.T) {
 		t.Errorf("%v\n%s", err, cmp.Diff(want, got))
 	}
 }
+
+func TestUpdateReadsAgainIfOthersHaveFilledTheKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		methods := ""
+		c := scripted(t, Options{}, []string{"a"}, func(r *http.Request) (*http.Response, error) {
+			if methods += r.Method + " "; methods == "GET PUT " {
+				const full = `{"type":"urn:dunlin:problem:too-many-siblings","status":409,"outcome":"none"}`
+				return reply(409, full, "Content-Type", "application/problem+json"), nil
+			}
+			return reply(200, "old"), nil
+		})
+		if _, err := c.Bucket("b").Update(t.Context(), "k", mergeTo("new"), Write{}); err != nil || methods != "GET PUT GET PUT " {
+			t.Errorf("%s: %v", methods, err)
+		}
+	})
+}

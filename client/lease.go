@@ -54,9 +54,12 @@ func (l *lease) take(ctx context.Context) error {
 		cancel()
 	})()
 	l.version = 0
-	err := l.store(lingering)
+	err := l.store(lingering, ctx.Done())
+	if errors.Is(err, errWithdrawn) {
+		return ended(ctx)
+	}
 	for err == nil && ctx.Err() == nil && time.Since(l.since) > l.ttl/2 { // the answer was slow, so little may be left of the ttl
-		err = l.store(lingering)
+		err = l.store(lingering, nil)
 	}
 	p, answered := errors.AsType[*Problem](err)
 	refused := answered && p.Status < http.StatusInternalServerError && p.Outcome != OutcomeIndeterminate
@@ -87,14 +90,19 @@ func (l *lease) abandon(ctx context.Context) {
 	}
 }
 
-// awaitRelease returns when the key has no value, or when it is time to look again.
-func (l *lease) awaitRelease(ctx context.Context) {
+// awaitRelease returns when the key has no value, or when it is time to look again. It fails only if the credentials are refused.
+func (l *lease) awaitRelease(ctx context.Context) error {
 	began := time.Now()
 	bounded, cancel := context.WithTimeout(ctx, lockWait+l.patience())
 	defer cancel()
-	if _, err := l.b.Get(bounded, l.key, Read{Strong: true, IfNoneMatch: "*", Wait: lockWait}); !errors.Is(err, ErrNotFound) {
+	_, err := l.b.Get(bounded, l.key, Read{Strong: true, IfNoneMatch: "*", Wait: lockWait})
+	if p, ok := errors.AsType[*Problem](err); ok && (p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden) {
+		return err
+	}
+	if !errors.Is(err, ErrNotFound) {
 		_ = sleep(ctx, time.Second-time.Since(began)) // the node may have too many waiters
 	}
+	return nil
 }
 
 // renew extends the lock. It tries until nine tenths of the ttl have passed. Errors wrap ErrLockLost.
@@ -102,7 +110,7 @@ func (l *lease) renew(ctx context.Context) error {
 	ctx, cancel := context.WithDeadline(ctx, l.deadline())
 	defer cancel()
 	for {
-		err := l.store(ctx)
+		err := l.store(ctx, nil)
 		switch {
 		case err == nil:
 			return nil
@@ -115,7 +123,8 @@ func (l *lease) renew(ctx context.Context) error {
 }
 
 // store creates the key, or renews it if it is held. The error matches ErrLocked if the key is not, or did not stay, this holder's.
-func (l *lease) store(ctx context.Context) error {
+// withdrawn ends a creation that has not been sent.
+func (l *lease) store(ctx context.Context, withdrawn <-chan struct{}) error {
 	for {
 		began, opt := time.Now(), Write{Strong: true, TTL: l.ttl, ContentType: "text/plain; charset=utf-8", IfNoneMatch: "*"}
 		r := l.newRequest(http.MethodPut)
@@ -123,7 +132,7 @@ func (l *lease) store(ctx context.Context) error {
 		if l.version != 0 {
 			opt.IfMatch, opt.IfNoneMatch = etagOf(l.version), ""
 		} else {
-			r.lane = callLane // or many new locks could delay a renewal
+			r.lane, r.withdrawn = takeLane, withdrawn
 		}
 		w, err := l.b.write(ctx, r, opt)
 		switch {

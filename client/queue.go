@@ -3,6 +3,7 @@ package client
 import (
 	"container/list"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -11,7 +12,7 @@ import (
 // usualMaxCalls lets a program make 10,000 calls a second when each takes 100 ms, as between regions.
 const usualMaxCalls = 1024
 
-// defaultMaxCalls leaves the program a quarter of its files. Calls, held locks and idle connections may each take another quarter.
+// defaultMaxCalls leaves the program a quarter of its files. Calls, locks and idle connections may each take another quarter.
 func defaultMaxCalls(openFiles uint64) int { return int(max(min(openFiles/4, usualMaxCalls), 1)) }
 
 // lane says in which queue a request waits.
@@ -20,6 +21,7 @@ type lane int
 const (
 	callLane lane = iota
 	lockLane      // for renewals and releases, which must not wait behind a backlog of calls
+	takeLane      // for new locks, which must neither wait behind calls nor delay renewals
 	openLane      // no queue: a watch or feed needs a connection of its own anyway
 )
 
@@ -30,6 +32,8 @@ func (c *Client) queueOf(r *request) *queue {
 		return nil
 	case r.lane == lockLane:
 		return c.lockCalls
+	case r.lane == takeLane:
+		return c.takeCalls
 	}
 	return c.calls
 }
@@ -37,6 +41,9 @@ func (c *Client) queueOf(r *request) *queue {
 // errStuck ends the wait in a queue. Without it, each queued call would spend its own deadline on a dead cluster, in turn.
 var errStuck = fmt.Errorf("client: the call was not sent, because the calls before it have got no answer for %s: %w",
 	defaultDeadline, context.DeadlineExceeded)
+
+// errWithdrawn ends the wait of a caller whose ticket is withdrawn.
+var errWithdrawn = errors.New("client: the call was not sent")
 
 // queue gives out a fixed number of places, first come first served.
 type queue struct {
@@ -48,8 +55,9 @@ type queue struct {
 
 // ticket says how a caller waits for a place.
 type ticket struct {
-	returning bool // it has had a place, and goes before the other waiters
-	impatient bool // it gives up with errStuck
+	returning bool            // it has had a place, and goes before the other waiters
+	impatient bool            // it gives up with errStuck
+	withdrawn <-chan struct{} // it gives up with errWithdrawn when this channel is closed
 }
 
 // enter waits for a place. Unless enter fails, the caller must call leave.
@@ -89,6 +97,8 @@ func (q *queue) await(ctx context.Context, placed <-chan struct{}, t ticket) err
 			return nil
 		case <-ctx.Done():
 			return context.Cause(ctx)
+		case <-t.withdrawn:
+			return errWithdrawn
 		case <-check:
 		}
 		if left = time.Until(q.lastAnswer().Add(defaultDeadline)); overslept(due) {

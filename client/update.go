@@ -53,18 +53,27 @@ func (b *Bucket) Update(ctx context.Context, key string, merge func([]Sibling) (
 		if err != nil {
 			return last, err
 		}
-		w, err := b.putMerged(ctx, key, value, expires, write)
-		if err != nil {
+		switch w, err := b.putMerged(ctx, key, value, expires, write); {
+		case crowded(err) && round < updateRounds:
+		case err != nil:
 			return last, err
-		}
-		if last = w; w.Siblings < 2 || round == updateRounds {
-			return last, nil
+		case w.Siblings < 2 || round == updateRounds:
+			return w, nil
+		default:
+			last = w
 		}
 		// Clients that met here do not meet again.
 		if err := sleep(ctx, rand.N(updatePause<<round)); err != nil {
 			return last, err
 		}
 	}
+}
+
+// crowded reports whether other writers have filled the key with siblings since the read, so that the write has stored nothing.
+func crowded(err error) bool {
+	p, ok := errors.AsType[*Problem](err)
+	return ok && !errors.Is(err, ErrOutcomeUnknown) &&
+		(p.Type == "urn:dunlin:problem:too-many-siblings" || p.Type == "urn:dunlin:problem:siblings-too-large")
 }
 
 // readForUpdate reads the values of a key, without deletions. An absent key is no error.

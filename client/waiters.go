@@ -93,7 +93,9 @@ func (line *lockLine) compete(ctx context.Context, l *lease) error {
 	for err := *line.refusal.Load(); err != nil; err = line.try(ctx, l) {
 		switch {
 		case errors.Is(err, ErrLocked):
-			l.awaitRelease(ctx)
+			if err := l.awaitRelease(ctx); err != nil {
+				return err
+			}
 		case ctx.Err() == nil && mayPass(err):
 			_ = sleep(ctx, time.Second) // the check below notices the end of ctx
 		default:

@@ -68,3 +68,23 @@ func TestADeadClusterDoesNotFailWaitersOneByOne(t *testing.T) {
 		})
 	})
 }
+
+func TestNewLocksPassOtherCallsAndLeaveTheirQueueUnsent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var creations atomic.Int64
+		c := scripted(t, Options{MaxCalls: 1}, []string{"a"}, func(r *http.Request) (*http.Response, error) {
+			if r.Header.Get("If-None-Match") == "*" {
+				creations.Add(1)
+			}
+			return after(time.Second)(r)
+		})
+		go func() { _ = putOne(t.Context(), c) }()
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		together(10, func() { _, _ = c.Bucket("s").Lock(ctx, "k", LockOptions{NoWait: true}) })
+		if creations.Load() != 1 {
+			t.Errorf("%d locks were sent, want only the first", creations.Load())
+		}
+	})
+}

@@ -95,6 +95,7 @@ export class Call {
         this.leaveTime();
         continue;
       }
+      if (this.attempts === 1 && !attempt.abandoned) this.leaveTime(); // a node closes the connections of a paused process
       if (signal.aborted || now() >= this.deadline) {
         // Otherwise calls with short deadlines would never find out that the node is silent.
         if (caller.pool.nodes.length > 1 && (signal.reason === TIME_UP || signal.reason?.name === 'TimeoutError')) caller.pool.probe(node);

@@ -8,7 +8,7 @@ import { Queue } from './queue.js';
 import { Scope, afterAwake, countdown, now, onAbort } from './time.js';
 
 const BUDGET = 100; // tokens; a retry costs one (rule 8)
-const MOST_URGENT = 100; // renewals and releases of locks at once
+const MOST_URGENT = 100; // requests of held locks at once, and of new locks
 const LEAST_WATCH = 1000; // a process that was paused gets this long for its next answer
 const NO_ANSWERS = `no node has served a call for ${DEFAULT_DEADLINE / 1000} s`;
 
@@ -25,6 +25,7 @@ export class Caller {
     this.pool = new Pool(urls, transport, this.open);
     this.calls = new Queue(maxCalls);
     this.urgentCalls = new Queue(MOST_URGENT);
+    this.newLocks = new Queue(MOST_URGENT); // they neither wait behind other calls nor delay renewals
     this.answered = -Infinity; // when a call last got a final answer
     /** @type {Map<string, import('./waiters.js').Waiters>} by the path of their lock */
     this.waiters = new Map();
@@ -33,6 +34,11 @@ export class Caller {
     this.versions = new Map();
     this.spent = 0; // of the budget
     this.refilled = now();
+  }
+
+  /** A logger may serialise a client or a bucket, and this state has circles. */
+  toJSON() {
+    return {};
   }
 
   /**
@@ -68,9 +74,10 @@ export class Caller {
    * A long poll has no queue, because it would keep its place for long.
    * @param {Request} request
    */
-  queueOf({ wait, urgent }) {
+  queueOf({ wait, urgent, patience }) {
     if (wait) return undefined;
-    return urgent ? this.urgentCalls : this.calls;
+    if (urgent) return this.urgentCalls;
+    return patience ? this.newLocks : this.calls; // only locks have a patience
   }
 
   /**

@@ -1,6 +1,6 @@
 // Writes that depend on a read of their key.
 
-import { DunlinError, OutcomeUnknown, PreconditionFailed, problemOf } from './errors.js';
+import { DunlinError, OutcomeUnknown, PreconditionFailed, hasType, problemOf } from './errors.js';
 import { countdown, sleep } from './time.js';
 import { base64, encode, isJSON } from './values.js';
 
@@ -72,6 +72,7 @@ async function rewrite(target, options, write) {
   const rest = countdown(options);
   /** @type {Written | undefined} a write that is stored, but not alone */
   let stored;
+  let full = false;
   for (let round = 0; ; round++) {
     try {
       const { entry, strong, date } = await target.read(forReading(rest()));
@@ -83,8 +84,10 @@ async function rewrite(target, options, write) {
       if (stored && (error instanceof DunlinError || options.signal?.aborted)) return stored;
       if (!(error instanceof Outdated)) throw error;
       if (stored && round >= ROUNDS) return stored;
+      full = crowded(error.cause);
+      if (full && round >= ROUNDS) throw error.cause;
     }
-    const longest = Math.min(PAUSE * 2 ** round, stored ? Infinity : LONGEST_PAUSE);
+    const longest = Math.min(PAUSE * 2 ** round, stored || full ? Infinity : LONGEST_PAUSE);
     await sleep(Math.min(Math.random() * longest, rest().timeoutMs ?? Infinity), options.signal); // writers that met do not meet again
   }
 }
@@ -100,11 +103,19 @@ const forReading = ({ r, sloppy, strong, session, signal, timeoutMs }) => ({ r, 
 const refuses = (error, parameter) => !(error instanceof OutcomeUnknown) && problemOf(error)?.parameter === parameter;
 
 /**
+ * Whether other writers have filled the key with siblings since the read, so that the write has stored nothing.
+ * @param {unknown} error
+ */
+const crowded = (error) =>
+  !(error instanceof OutcomeUnknown) && ['too-many-siblings', 'siblings-too-large'].some((type) => hasType(problemOf(error), type));
+
+/**
  * @param {unknown} error of a write
  * @returns {never}
  */
 function markOutdated(error) {
-  throw error instanceof PreconditionFailed ? new Outdated('the key has changed') : error;
+  const outdated = error instanceof PreconditionFailed || crowded(error);
+  throw outdated ? new Outdated('the key has changed', { cause: /** @type {Error} */ (error) }) : error;
 }
 
 /**

@@ -121,11 +121,13 @@ test('waiters do not fail one after another when the cluster is down', async (t)
 });
 
 test('a full queue delays no renewal, and a lock that is aborted there is never written', async (t) => {
-  const w = locks(t, (r, run) => (r.path.endsWith('slow') ? pause(1500).then(() => absent()) : run()));
+  const w = locks(t, (r, run) => (r.path.includes('slow') ? pause(1500).then(() => problem(403, 'forbidden')) : run()));
   await w.run(w.bucket.withLock('k', async () => {
-    const reads = Array.from({ length: 100 }, () => w.bucket.get('slow'));
+    const reads = Array.from({ length: 100 }, () => assert.rejects(w.bucket.get('slow')));
+    await assert.rejects(w.bucket.withLock('k', assert.fail, { timeoutMs: 100 }), Locked); // it has passed the reads
+    const takes = Array.from({ length: 100 }, (_, i) => assert.rejects(w.bucket.withLock(`slow${i}`, assert.fail)));
     await assert.rejects(w.bucket.withLock('other', assert.fail, { timeoutMs: 100 }), { name: 'Unavailable' });
-    await Promise.all(reads);
+    await Promise.all([...reads, ...takes]);
   }, { ttlMs: 1000 }));
   assert.ok(!w.requests.some((r) => r.path.endsWith('other')));
 });

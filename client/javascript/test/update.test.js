@@ -37,6 +37,12 @@ test('an expiry after a lost answer leaves the outcome unknown', async (t) => {
   assert.equal(w.requests.length, 3);
 });
 
+test('update reads again if others have filled the key with siblings', async (t) => {
+  const w = scripted(t, holding([{}]), problem(409, 'too-many-siblings'), holding([{}, {}]), stored());
+  await w.run(w.bucket.update('k', (siblings) => String(siblings.length)));
+  assert.equal(w.requests[3].body, '2');
+});
+
 test('update labels only JSON as JSON, and can keep the encoding', async (t) => {
   const json = 'application/ld+json; charset=utf-8';
   const w = world(t, (r) => (r.method === 'GET' ? holding([{ content_type: json, content_encoding: 'gzip' }]) : stored()), ONE);

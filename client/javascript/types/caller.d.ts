@@ -13,6 +13,7 @@ export class Caller {
     pool: Pool;
     calls: Queue;
     urgentCalls: Queue;
+    newLocks: Queue;
     answered: number;
     /** @type {Map<string, import('./waiters.js').Waiters>} by the path of their lock */
     waiters: Map<string, import('./waiters.js').Waiters>;
@@ -21,6 +22,8 @@ export class Caller {
     versions: Map<string, string>;
     spent: number;
     refilled: number;
+    /** A logger may serialise a client or a bucket, and this state has circles. */
+    toJSON(): {};
     /**
      * Sends a request until a node answers it for good, or the attempts, the budget or the time are used up.
      * @param {Request} request
@@ -32,7 +35,7 @@ export class Caller {
      * A long poll has no queue, because it would keep its place for long.
      * @param {Request} request
      */
-    queueOf({ wait, urgent }: Request): Queue | undefined;
+    queueOf({ wait, urgent, patience }: Request): Queue | undefined;
     /**
      * Returns with a place in the queue, or throws.
      * @param {Queue} queue
