@@ -22,7 +22,8 @@ func TestWaitersOfOneClientCostFewRequests(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 			timed(t, func() error { return l.Unlock(t.Context()) })
 		})
-		if requests.Load() > 3*40 || len(b.c.lockLines.byPath) != 0 {
+		// The first holder needs no poll. If it is alone in the line, the second needs two more requests to find the lock held.
+		if requests.Load() > 3*40-1+2 || len(b.c.lockLines.byPath) != 0 {
 			t.Errorf("%d requests; %d lines are left", requests.Load(), len(b.c.lockLines.byPath))
 		}
 	})
