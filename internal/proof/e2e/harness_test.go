@@ -79,6 +79,7 @@ type process struct {
 
 	user           atomic.Value // string: what its URLs begin with, such as name:token@
 	program        string       // empty: the one under test
+	log            string       // empty: the file that the flock shares
 	launch         func(start func() error) error
 	*fleet.Process // nil: not started, or ended by signal
 }
@@ -154,7 +155,7 @@ func (f *flock) close() {
 func (f *flock) start(nodes ...*process) {
 	f.t.Helper()
 	for _, p := range nodes {
-		n := fleet.Node{Name: p.name, Log: f.log.Name(), Program: cmp.Or(p.program, binary), Args: []string{"serve", "--stop-with-stdin"}, Env: p.env, Launch: p.launch}
+		n := fleet.Node{Name: p.name, Log: cmp.Or(p.log, f.log.Name()), Program: cmp.Or(p.program, binary), Args: []string{"serve", "--stop-with-stdin"}, Env: p.env, Launch: p.launch}
 		if err := n.Start(); err != nil {
 			f.t.Fatal(err)
 		}

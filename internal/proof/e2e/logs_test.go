@@ -23,6 +23,8 @@ func TestLogsInJSON(t *testing.T) {
 		p.env = append(p.env, "DUNLIN_LOG_FORMAT=json", "DUNLIN_LOG_LEVEL=debug", "DUNLIN_ODD=1")
 	}
 	n1, n2 := f.nodes[0], f.nodes[1]
+	// SIGKILL can end a write at a page boundary. In a shared file, a line of n1 would then continue half a line of n2.
+	n2.log = n2.dir + ".log"
 	f.start(n1, n2)
 	f.ready(n1, n2)
 	f.signal(n2, syscall.SIGKILL)
@@ -38,12 +40,13 @@ func TestLogsInJSON(t *testing.T) {
 	if code != 1 {
 		t.Errorf("exit code %d", code)
 	}
-	log, err := os.ReadFile(f.log.Name())
+	killed, err := os.ReadFile(n2.log)
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := string(log) + stderr
-	for _, want := range []string{`"took":"`, "DUNLIN_ODD", "--cluster (DUNLIN_CLUSTER)"} {
+	killed = killed[:bytes.LastIndexByte(killed, '\n')+1] // only the lines that n2 has finished
+	text := string(killed) + f.text() + stderr
+	for _, want := range []string{`"node":"n2"`, `"took":"`, "DUNLIN_ODD", "--cluster (DUNLIN_CLUSTER)"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no line has %q", want)
 		}
