@@ -24,10 +24,20 @@ type LogScan struct {
 	End bool
 	// Limit bounds the entries of the answer. 0 and values above MaxLogEntries mean MaxLogEntries.
 	Limit int
+	// Ahead asks for up to MaxLogAhead entries in place of Limit.
+	Ahead bool
+	// Young applies if From is zero. It accepts a log that began after Since, if the log has kept all its entries.
+	Young bool
+	// Pin makes the log keep its present entries, although their keys change again. Trimming goes on.
+	Pin bool
 }
 
-// MaxLogEntries is the most entries in a LogPage.
-const MaxLogEntries = 1000
+const (
+	// MaxLogEntries is the most entries in a LogPage, and MaxLogAhead the most with LogScan.Ahead.
+	MaxLogEntries, MaxLogAhead = 1000, 16 << 10
+	// LogExpiryMargin is how many milliseconds after an expiry its entry comes. The clock of the node that reads the key may be behind.
+	LogExpiryMargin = 1000
+)
 
 // LogEntry says that the member's copy of a key has changed.
 type LogEntry struct {
@@ -43,6 +53,7 @@ type LogPage struct {
 	Owes    bool        // the member has yet to repeat entries after a change of members
 	// Oldest and Newest are the live epochs, as far as the log has taken note of them.
 	Oldest, Newest uint64
+	Pinned         bool // the log has honoured LogScan.Pin, which release 0.4 does not
 }
 
 // Before returns the position from which a later scan shows Entries[i] and all that follow it.

@@ -252,8 +252,14 @@ func TestScanWaitsUntilReadsShowItsEntries(t *testing.T) {
 	})
 }
 
-// Several shards commit, and some commits fail before or after they are written.
 func TestFollowerOfLogEndsWithAllValues(t *testing.T) {
+	for _, prefix := range []string{"", "2 "} {
+		followLogAmongFaults(t, prefix)
+	}
+}
+
+// Several shards commit, and some commits fail before or after they are written.
+func followLogAmongFaults(t *testing.T, prefix string) {
 	var commits atomic.Int64
 	var faults atomic.Bool
 	s := openMemory(t, Options{Durability: OS, Shards: 4, Commit: func(commit func() error) error {
@@ -268,7 +274,7 @@ func TestFollowerOfLogEndsWithAllValues(t *testing.T) {
 	startLog(t, s)
 	at, copied := logEnd(t, s), map[string]vclock.Digest{}
 	follow := func() (more bool) {
-		page := scanLog(t, s, replica.LogScan{From: at, Limit: 7})
+		page := scanLog(t, s, replica.LogScan{From: at, Prefix: prefix, Limit: 7})
 		for _, e := range page.Entries {
 			copied[e.Key] = get(t, s, logKey(e.Key)).Digest
 		}
@@ -293,7 +299,7 @@ func TestFollowerOfLogEndsWithAllValues(t *testing.T) {
 	for follow() {
 	}
 	for i := range 4 * 400 {
-		if key := fmt.Sprint(i%4, i/12); copied[key] != get(t, s, logKey(key)).Digest {
+		if key := fmt.Sprint(i%4, i/12); strings.HasPrefix(key, prefix) && copied[key] != get(t, s, logKey(key)).Digest {
 			t.Fatalf("the follower's copy of %q is stale", key)
 		}
 	}
@@ -363,6 +369,61 @@ func TestLogBeginsAnewAfterTheBucketHadNone(t *testing.T) {
 	tidyLogs(t, s)
 	if keys := rawKeys(t, s, changelog.SpaceEntry); len(keys) != 1 {
 		t.Errorf("%d entries are stored, want that of the new log", len(keys))
+	}
+}
+
+func TestAYoungLogAnswersUntilItLosesAnEntry(t *testing.T) {
+	for name, lose := range map[string]func(*Store, *logClock){
+		"trimmed": func(s *Store, clock *logClock) { clock.pass(2 * logKeep); tidyLogs(t, s) },
+		"anew": func(s *Store, _ *logClock) {
+			noteEpochs(t, s, 1, 2, changelog.Placement{Absent: true})
+			noteEpochs(t, s, 2, 2, changelog.Placement{})
+		},
+	} {
+		var clock logClock
+		s := openMemory(t, Options{Now: clock.now})
+		put(t, s, logKey("before"), "v")
+		startLog(t, s)
+		q := replica.LogScan{Since: clock.now().Add(-time.Hour).UnixMilli()}
+		wantRefusal(t, s, q, replica.ErrLogTrimmed)
+		q.Young = true
+		scanLog(t, s, q)
+		if name == "trimmed" {
+			put(t, s, logKey("after"), "v")
+		}
+		lose(s, &clock)
+		wantRefusal(t, s, q, replica.ErrLogTrimmed)
+	}
+}
+
+func TestAPinKeepsThePresentEntries(t *testing.T) {
+	s := openMemory(t, Options{})
+	startLog(t, s)
+	at := logEnd(t, s)
+	put(t, s, logKey("hot"), "1")
+	put(t, s, logKey("other"), "1")
+	if page := scanLog(t, s, replica.LogScan{From: at, Pin: true}); !page.Pinned {
+		t.Errorf("%+v", page)
+	}
+	for range 3 {
+		put(t, s, logKey("hot"), "2")
+	}
+	wantLog(t, s, at, "hot", "other", "hot")
+}
+
+// A scan that looked at the entries would end after 16,384 of them.
+func TestAScanPassesOtherPrefixesAtOnce(t *testing.T) {
+	s := openMemory(t, Options{})
+	startLog(t, s)
+	at := scanLog(t, s, replica.LogScan{Prefix: "a/"}).Next
+	put(t, s, logKey("a/1"), "v")
+	mergeMany(t, s, 17000, func(i int) string { return fmt.Sprint(i) }, peerObject(2, 1, "v"))
+	page := scanLog(t, s, replica.LogScan{From: at, Prefix: "a/"})
+	if !slices.Equal(keysOfPage(page), []string{"a/1"}) || page.More || page.Next != logEnd(t, s) {
+		t.Errorf("%+v", page)
+	}
+	if page = scanLog(t, s, replica.LogScan{From: page.Before(0), Ahead: true, Limit: 1}); len(page.Entries) != replica.MaxLogAhead {
+		t.Errorf("a scan that reads ahead has %d entries", len(page.Entries))
 	}
 }
 
@@ -560,58 +621,4 @@ func TestHotKeyLeavesNoHorizon(t *testing.T) {
 	if end := wantLog(t, s, at, "hot"); end.Number != 1100 || s.logs.Stats().Bytes != int64(changelog.EntrySize(3)) {
 		t.Errorf("%+v, %+v", end, s.logs.Stats())
 	}
-}
-
-func putExpiring(tb testing.TB, s *Store, key string, n uint64, expiry time.Time, fill replica.Fill) replica.Statement {
-	tb.Helper()
-	o := peerObject(2, n, "v")
-	o.Siblings[0].Expiry = expiry.UnixMilli()
-	ack, err := s.Merge(tb.Context(), logKey(key), o, replica.MergeOptions{Fill: fill})
-	must(tb, err)
-	return replica.Statement{Key: logKey(key), Digest: ack.Digest}
-}
-
-func TestExpiryIsLoggedASecondLater(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s, _ := openDisk(t, newDisk(t), Options{})
-		startLog(t, s)
-		in := func(seconds time.Duration) time.Time { return time.Now().Add(seconds * time.Second) }
-		putExpiring(t, s, "renewed", 1, in(1), replica.FillNone)
-		putExpiring(t, s, "renewed", 2, in(100), replica.FillNone)
-		putExpiring(t, s, "soon", 1, in(2), replica.FillNone)
-		putExpiring(t, s, "quiet", 1, in(4), replica.FillFirst)
-		second := peerObject(3, 1, "sibling")
-		second.Siblings[0].Expiry = in(50).UnixMilli()
-		_, err := s.Merge(t.Context(), logKey("soon"), second, replica.MergeOptions{})
-		must(t, err)
-		at := logEnd(t, s)
-		for _, step := range []struct {
-			sleep time.Duration
-			want  []string
-		}{
-			{2900 * time.Millisecond, nil}, {200 * time.Millisecond, []string{"soon"}}, {2 * time.Second, []string{"quiet"}},
-			{46 * time.Second, []string{"soon"}}, {50 * time.Second, []string{"renewed"}}, {time.Hour, nil},
-		} {
-			time.Sleep(step.sleep)
-			at = wantLog(t, s, at, step.want...)
-		}
-	})
-}
-
-func TestReapingOfAnExpiredValueIsLogged(t *testing.T) {
-	var clock logClock
-	disk, o := newDisk(t), Options{Now: clock.now, Partitions: 2}
-	s, _ := openDisk(t, disk, o)
-	startLog(t, s)
-	expired := putExpiring(t, s, "expired", 1, clock.now().Add(time.Second), replica.FillNone)
-	ks := []replica.Statement{tombstone(t, s, logKey("deleted")), expired}
-	at := logEnd(t, s)
-	must(t, s.Close()) // the store forgets the expiry
-	clock.pass(time.Minute)
-	s, _ = openDisk(t, disk, o)
-	enter(t, s, 1, 1, true, ks...)
-	if n, err := s.Remove(t.Context(), 1, 1, ks); n != 2 || err != nil {
-		t.Fatal(n, err)
-	}
-	wantLog(t, s, at, "expired")
 }

@@ -3,13 +3,11 @@ package changelog
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"reflect"
 	"slices"
 	"testing"
 
 	"github.com/dunlindb/dunlin/internal/replica"
-	"github.com/dunlindb/dunlin/vclock"
 )
 
 // The tests of the rules need a store, and are in package storage.
@@ -33,9 +31,14 @@ func TestEntryKeepsItsFormat(t *testing.T) {
 func FuzzEntry(f *testing.F) {
 	k, v := encodeEntry(1, 2, 3, 4, "key")
 	f.Add(k, v)
+	k, v = encodeAlarm(1, alarm{2, "key"}, 3)
+	f.Add(k, v)
 	f.Fuzz(func(t *testing.T, k, v []byte) {
 		if e, err := decodeEntry(k, v); err == nil && !bytes.Contains(v, e.key) {
 			t.Errorf("%+v", e)
+		}
+		if a, slice, err := decodeAlarm(k, v); err == nil && (!bytes.HasSuffix(k, []byte(a.key)) || slice > 65535) {
+			t.Errorf("%+v, %d", a, slice)
 		}
 		_, _ = decodeHead(k, v)
 	})
@@ -45,7 +48,7 @@ func TestHeadIsStoredWhole(t *testing.T) {
 	want := head{1, 2, 3, 4, 5, 6, 7, []run{{1 << 63, 9}}, membership{
 		10, 11, []Member{{[16]byte{1}, true, true}}, scope{[2]uint64{12, 13}, 14}, scope{[2]uint64{15, 16}, 17},
 		newDuty(18, []int{0, 65535}), duty{19, 20, []byte{1}}, true,
-	}}
+	}, alarms{21, 22, Walk{Values, []byte{0xff}}, 23}, true}
 	k, v, err := encodeHead("b", want)
 	if err != nil {
 		t.Fatal(err)
@@ -80,21 +83,19 @@ func TestRecentIsBounded(t *testing.T) {
 	}
 }
 
-func TestTheSoonestExpiriesStay(t *testing.T) {
-	var x expiries
-	const size = 4096
-	const room = maxExpiryBytes / size
-	for _, i := range rand.New(rand.NewPCG(1, 1)).Perm(room + 500) {
-		siblings := []vclock.Sibling{{Expiry: int64(i + 1)}, {}, {Deleted: true, Expiry: 1}}
-		x.set(&change{name: name{key: fmt.Sprintf("%0*d", size, i)}, Change: Change{Siblings: siblings}}, 0)
+func TestAlarmKeepsItsFormat(t *testing.T) {
+	k, v := encodeAlarm(1, alarm{2, "key"}, 3)
+	if got := fmt.Sprintf("%x %x", k, v); got != "65000000000000000100000000000000026b6579 00030e6d200e" {
+		t.Errorf("%s", got)
 	}
-	x.putBack(x.take(1 << 40))
-	for i := range int64(room) {
-		if e := x.take(1 << 40); e == nil || !slices.Equal(e.due, []int64{i + 1 + expiryMargin}) {
-			t.Fatalf("expiry %d is missing", i)
+	if a, slice, err := decodeAlarm(k, v); a != (alarm{2, "key"}) || slice != 3 || err != nil {
+		t.Errorf("%+v, %d, %v", a, slice, err)
+	}
+	for i := range 8 * (len(k) + len(v)) {
+		b := slices.Concat(k, v)
+		b[i/8] ^= 1 << (i % 8)
+		if a, _, err := decodeAlarm(b[:len(k)], b[len(k):]); err == nil {
+			t.Errorf("with bit %d changed: %+v", i, a)
 		}
-	}
-	if x.take(1<<40) != nil || x.bytes != 0 || x.latest.Len() != 0 {
-		t.Errorf("%d keys and %d bytes are left", len(x.of), x.bytes)
 	}
 }

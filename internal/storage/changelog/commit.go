@@ -25,17 +25,18 @@ type Change struct {
 	Slice       int // of the hash space
 	// Quiet: the key gets no entry now, only when a sibling expires.
 	Quiet bool
-	// Siblings are those of the record after the transaction. They must stay as they are until Settle.
-	Siblings []vclock.Sibling
+	// Before and Siblings are the siblings of the record before and after the transaction. They must stay as they are until Settle.
+	Before, Siblings []vclock.Sibling
 }
 
 type change struct {
 	Change
 	log      *log
-	repeats  bool   // the record does not change, so its expiries stay
 	name     name   // of the key
 	number   uint64 // of the entry
 	replaces uint64 // the number of the key's previous entry; 0: not known
+	alarms   int    // set, less those deleted
+	firstDue int64  // of the alarms that were set
 }
 
 // Add notes a change, if its bucket has a log.
@@ -47,7 +48,7 @@ func (s *Set) Add(c *Commit, ch Change) {
 
 // again adds an entry for a key whose record does not change.
 func (s *Set) again(c *Commit, l *log, slice int, key string) {
-	ch := change{Change: Change{Bucket: l.bucket, Key: key, Slice: slice}, log: l, name: name{l, key}, repeats: true}
+	ch := change{Change: Change{Bucket: l.bucket, Key: key, Slice: slice}, log: l, name: name{l, key}}
 	c.set, c.changes = s, append(c.changes, ch)
 }
 
@@ -73,13 +74,16 @@ func (c *Commit) Write(w Writer) error {
 	}
 	for i := range c.changes {
 		ch := &c.changes[i]
+		if err := ch.writeAlarms(w, now); err != nil {
+			return err
+		}
 		if ch.Quiet {
 			continue
 		}
 		l := ch.log
 		l.giving++
 		ch.number = l.giving
-		if previous := s.recent.get(ch.name); previous > l.Horizon {
+		if previous := s.recent.get(ch.name); previous > max(l.Horizon, l.pinned) {
 			ch.replaces = previous
 			if err := w.Delete(entryKey(l.ID, previous)); err != nil {
 				return err
@@ -98,15 +102,11 @@ func (c *Commit) Committed() {
 	if s == nil {
 		return
 	}
-	now := s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.committed = true
 	for i := range c.changes {
 		ch := &c.changes[i]
-		if !ch.repeats && s.expiries.set(ch, now) {
-			s.rouse()
-		}
 		if ch.Quiet {
 			continue
 		}
@@ -115,6 +115,7 @@ func (c *Commit) Committed() {
 			ch.log.Bytes += int64(EntrySize(len(ch.Key)))
 		}
 		s.recent.put(ch.name, ch.number)
+		ch.log.prefixes.note(ch.Key, ch.number)
 		s.appended++
 	}
 }
@@ -130,6 +131,11 @@ func (c *Commit) Settle() {
 	if s.settled != nil {
 		close(s.settled)
 		s.settled = nil
+	}
+	for i := range c.changes {
+		if ch := &c.changes[i]; c.committed {
+			s.noteAlarms(ch.log, ch.alarms, ch.firstDue)
+		}
 	}
 	s.mu.Unlock()
 	for i := range c.changes {

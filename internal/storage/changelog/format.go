@@ -11,6 +11,7 @@ import (
 // Keyspaces of the index. Numbers are big endian, and each value ends with a checksum of its key and itself.
 //
 //	e | log (8) | number (8)   an entry: time (8), slice (2), key
+//	e | id (8) | due (8) | key an alarm: slice (2). Release 0.4 takes alarms for entries of an ended log, and deletes them
 //	f | bucket                 the head of the bucket's log, in JSON
 const (
 	SpaceEntry = 'e'
@@ -63,6 +64,30 @@ func decodeEntry(k, v []byte) (e entry, err error) {
 	}
 	e.time, e.slice, e.key = int64(binary.BigEndian.Uint64(v)), int(binary.BigEndian.Uint16(v[8:])), v[entryFields:]
 	return e, nil
+}
+
+func alarmKey(id uint64, a alarm) []byte {
+	return append(appendEntryKey(make([]byte, 0, EntrySize(len(a.key))), id, uint64(a.due)), a.key...)
+}
+
+func encodeAlarm(id uint64, a alarm, slice int) (k, v []byte) {
+	b := alarmKey(id, a)
+	n := len(b)
+	b = binary.BigEndian.AppendUint16(b, uint16(slice))
+	b = binary.BigEndian.AppendUint32(b, uint32(xxhash.Sum64(b)))
+	return b[:n:n], b[n:]
+}
+
+// decodeAlarm reads an alarm. With an error it still returns the alarm's name, as far as k has one.
+func decodeAlarm(k, v []byte) (a alarm, slice int, err error) {
+	if len(k) < entryKeySize {
+		return a, 0, errChecksum
+	}
+	a = alarm{int64(binary.BigEndian.Uint64(k[1+8:])), string(k[entryKeySize:])}
+	if v, err = checked(k, v); err != nil || len(v) != 2 {
+		return a, 0, errChecksum
+	}
+	return a, int(binary.BigEndian.Uint16(v)), nil
 }
 
 func headKey(bucket string) []byte { return append([]byte{SpaceHead}, bucket...) }

@@ -25,6 +25,10 @@ type head struct {
 	Runs    []run  `json:"runs"`
 
 	membership
+
+	Alarms alarms `json:"alarms,omitzero"`
+	// Unbroken: the log has never begun anew. With Horizon 0, it has every change since this member first heard of the feed.
+	Unbroken bool `json:"unbroken,omitempty"`
 }
 
 // run is the time between two starts of the store.
@@ -40,7 +44,7 @@ func (h *head) beginRun(id uint64) {
 // beginAnew makes the log refuse every position and every earlier time. Its numbers go on.
 func (h *head) beginAnew(run uint64, now int64) {
 	h.Horizon, h.HorizonTime, h.Runs, h.Owed = h.Last, now, nil, duty{}
-	h.Late = h.Again.pending()
+	h.Late, h.Unbroken = h.Again.pending(), false
 	h.beginRun(run)
 }
 
@@ -75,6 +79,8 @@ func (h *head) refusal(q replica.LogScan) error {
 		return replica.ErrLogRun
 	case placed && q.From.Number < h.Horizon:
 		return replica.ErrLogTrimmed
+	case !placed && q.Young && h.Unbroken && h.Horizon == 0:
+		return nil
 	case !placed && h.HorizonTime != 0 && h.HorizonTime >= q.Since:
 		return replica.ErrLogTrimmed
 	}

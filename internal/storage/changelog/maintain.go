@@ -60,6 +60,7 @@ func (s *Set) Run(stop <-chan struct{}) {
 		}
 		if failed = err != nil; tidy && (failed || !more) {
 			tidied = begin
+			s.forgetPrefixes()
 		}
 		var timeout <-chan time.Time
 		switch {
@@ -84,8 +85,8 @@ func (s *Set) rest(most time.Duration) time.Duration {
 	now := s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.expiries.soonest.Len() > 0 {
-		most = min(most, time.Duration(min(s.expiries.soonest.keys[0].due[0]-now, maintainEvery.Milliseconds()))*time.Millisecond)
+	for _, l := range *s.logs.Load() {
+		most = min(most, time.Duration(min(max(l.nextAlarm.due, now)-now, maintainEvery.Milliseconds()))*time.Millisecond)
 	}
 	return max(most, leastRest)
 }
@@ -100,19 +101,24 @@ func (s *Set) Step(ctx context.Context, tidy bool) (more bool, err error) {
 		}))
 	}
 	do(func() (bool, error) { return false, s.reconcile(ctx) })
-	do(s.expire)
+	repeatOrTrim := func(l *log) (bool, error) {
+		switch {
+		case s.headOf(l).Owed.pending():
+			return true, s.repeat(ctx, l)
+		case tidy:
+			return s.trim(ctx, l)
+		}
+		return false, nil
+	}
 	for _, l := range s.all() {
-		do(func() (bool, error) {
-			switch {
-			case s.of(l.bucket) != l:
-				return false, nil
-			case s.headOf(l).Owed.pending():
-				return true, s.repeat(ctx, l)
-			case tidy:
-				return s.trim(ctx, l)
-			}
-			return false, nil
-		})
+		for _, step := range []func(*log) (bool, error){s.ringAlarms, s.walk, repeatOrTrim} {
+			do(func() (bool, error) {
+				if s.of(l.bucket) != l {
+					return false, nil
+				}
+				return step(l)
+			})
+		}
 	}
 	do(s.sweep)
 	return more, err
@@ -236,7 +242,7 @@ func (s *Set) trim(ctx context.Context, l *log) (more bool, err error) {
 func (s *Set) deleteEntries(l *log, to head, gone []uint64, freed int64) error {
 	s.mu.Lock()
 	l.Horizon, l.HorizonTime = to.Horizon, to.HorizonTime // before a snapshot can lack the entries
-	h, current := l.head, len(gone) == 0 && freed == 0 && l.Last-l.saved < saveAfter
+	h, current := l.head, len(gone) == 0 && freed == 0 && l.Last-l.saved < saveAfter && l.Alarms.Walk.Pass == 0
 	if current {
 		l.Trimmed = to.Trimmed
 	}
@@ -262,24 +268,25 @@ func (s *Set) deleteEntries(l *log, to head, gone []uint64, freed int64) error {
 	return nil
 }
 
-// sweep deletes some entries of logs that have ended, and reports whether there may be more.
+// sweep deletes some entries and alarms of logs that have ended, and reports whether there may be more.
 func (s *Set) sweep() (more bool, err error) {
 	if s.sweepFrom == nil {
 		return false, nil
 	}
 	live := map[uint64]bool{}
 	for _, l := range *s.logs.Load() {
-		live[l.ID] = true
+		live[l.ID], live[l.Alarms.ID] = true, true
 	}
 	var gone [][]byte
 	err = s.deps.View(func(txn index.Txn) error {
 		it := txn.Iterate([]byte{SpaceEntry}, s.sweepFrom)
 		defer it.Close()
-		for it.Valid() && len(gone) < stepEntries {
-			if k := it.Key(); len(k) == entryKeySize && live[binary.BigEndian.Uint64(k[1:])] {
+		for size := (budget{}); it.Valid() && !size.spent(); {
+			if k := it.Key(); len(k) >= entryKeySize && live[binary.BigEndian.Uint64(k[1:])] {
 				it.Seek(append(entryKey(binary.BigEndian.Uint64(k[1:]), 1<<64-1), 0))
 			} else {
 				gone = append(gone, bytes.Clone(k))
+				size.add(len(k))
 				it.Next()
 			}
 		}

@@ -24,8 +24,12 @@ func (s *Set) Scan(ctx context.Context, q replica.LogScan) (replica.LogPage, err
 	if err := before.refusal(q); err != nil {
 		return replica.LogPage{}, err
 	}
+	if q.Pin {
+		s.pin(l)
+	}
 	r := reading{q: q, at: before.Last}
 	if !q.End {
+		r.latest = s.latestWith(l, q.Prefix) // after the head, so that it covers the entries up to the head's last number
 		if err := s.deps.View(func(txn index.Txn) error { return r.read(txn, &before) }); err != nil {
 			return replica.LogPage{}, err
 		}
@@ -48,9 +52,17 @@ func (s *Set) Scan(ctx context.Context, q replica.LogScan) (replica.LogPage, err
 	}
 	before.Last = after.Last
 	return replica.LogPage{
-		Entries: r.entries, Next: before.position(r.at), More: r.more,
+		Entries: r.entries, Next: before.position(r.at), More: r.more, Pinned: q.Pin,
 		Owes: before.Owed.pending(), Oldest: before.Oldest, Newest: before.Newest,
 	}, nil
+}
+
+// pin keeps the present entries from being replaced, also those of a commit that is under way. So a follower that passes the present
+// end has met every key that has an entry now.
+func (s *Set) pin(l *log) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l.pinned = max(l.Last, l.giving)
 }
 
 // durable returns a bucket's log, and a head whose runs and epochs survive a power cut.
@@ -79,6 +91,7 @@ func (s *Set) durable(ctx context.Context, bucket string) (*log, head, error) {
 type reading struct {
 	q       replica.LogScan
 	at      uint64 // the entries up to this number are passed
+	latest  uint64 // no later entry has the prefix, up to the head's last number
 	entries []replica.LogEntry
 	more    bool
 	damaged bool
@@ -91,15 +104,25 @@ func (r *reading) read(txn index.Txn, h *head) (err error) {
 			return err
 		}
 	}
-	r.at = max(r.at, h.Trimmed)
+	if r.at = max(r.at, h.Trimmed); r.at >= r.latest {
+		r.at = max(r.at, h.Last)
+		return nil
+	}
 	limit := r.q.Limit
-	if limit <= 0 || limit > replica.MaxLogEntries {
+	switch {
+	case r.q.Ahead:
+		limit = replica.MaxLogAhead
+	case limit <= 0 || limit > replica.MaxLogEntries:
 		limit = replica.MaxLogEntries
 	}
 	prefix, looked, size := []byte(r.q.Prefix), 0, 0
 	return h.each(txn, r.at+1, func(e entry, bad error) bool {
 		if bad != nil {
 			r.damaged, r.bad = true, e.number
+			return false
+		}
+		if e.number > r.latest {
+			r.at = max(r.at, h.Last)
 			return false
 		}
 		matches := bytes.HasPrefix(e.key, prefix)

@@ -38,6 +38,9 @@ type Deps struct {
 	Healthy func() error
 	// HadRecords reports whether the store has, or ever had, records of a bucket.
 	HadRecords func(bucket string) bool
+	// Expiries calls visit for the next records of a walk that have expiries, until visit returns false or the store has read enough
+	// for one step. It returns the place of the next step, or nil at the end of the pass.
+	Expiries func(bucket string, at Walk, visit func(Expiring) bool) (next []byte, err error)
 	// Full reports whether the disk is too full for clients' writes.
 	Full func() bool
 	// Room returns how many bytes all logs may take together.
@@ -68,8 +71,9 @@ type Set struct {
 	tickets  uint64        // the last one given
 	settled  chan struct{} // closed when the next commit settles; nil: nobody waits
 	recent   recent
-	expiries expiries
 	appended uint64
+
+	prefixBytes int // of the prefixes that all logs track
 }
 
 // log is the log of one bucket. Set.mu guards its fields.
@@ -80,6 +84,10 @@ type log struct {
 	saved   uint64    // Last, as the head on the disk has it
 	warned  time.Time // when a trim for room was last logged; Set.maintenance guards it
 	giving  uint64    // the last number that Commit.Write has given
+	pinned  uint64    // no later entry replaces one up to this number
+
+	nextAlarm alarm // no alarm precedes it
+	prefixes  prefixes
 }
 
 // longestKeep applies to a log whose head was unreadable, until the node names its buckets.
@@ -124,11 +132,15 @@ func (s *Set) load(txn index.Txn, k, v []byte, whole bool) (*log, error) {
 	})
 	if whole && damage == nil {
 		l.beginRun(s.deps.Random())
+		if l.Alarms.ID == 0 { // release 0.4 may have forgotten expiries that followers still lack
+			l.Alarms = alarms{ID: s.deps.Random(), Walk: Walk{Pass: Headers}}
+		}
 		return l, err
 	}
 	s.deps.Log.Info("the log of a bucket's changes may have a gap, so its followers start over", "op", "changes", "bucket", l.bucket)
 	l.membership = membership{} // members may have changed unnoticed
 	l.abandon(s.deps.Random(), s.deps.Random(), s.now())
+	l.Alarms = s.newAlarms(true)
 	return l, err
 }
 
@@ -282,8 +294,9 @@ func (s *Set) reconcile(ctx context.Context) error {
 func (s *Set) begin(buckets []string, keep map[string]time.Duration) {
 	logs := maps.Clone(*s.logs.Load())
 	for _, bucket := range buckets {
-		l := &log{bucket: bucket, head: head{ID: s.deps.Random(), Keep: keep[bucket]}, unsaved: true}
-		if s.deps.HadRecords(bucket) {
+		l := &log{bucket: bucket, head: head{ID: s.deps.Random(), Keep: keep[bucket], Unbroken: true}, unsaved: true}
+		records := s.deps.HadRecords(bucket)
+		if l.Alarms = s.newAlarms(records); records {
 			l.HorizonTime = s.now()
 		}
 		l.beginRun(s.deps.Random())
@@ -326,17 +339,18 @@ type Stats struct {
 	Logs     int
 	Bytes    int64  // of the entries, about
 	Appended uint64 // entries since the start
-	Expiries int    // keys whose expiry the logs wait for
+	Expiries int64  // that the logs wait for, about
 }
 
 // Stats returns the present figures.
 func (s *Set) Stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st := Stats{Appended: s.appended, Expiries: len(s.expiries.of)}
+	st := Stats{Appended: s.appended}
 	for _, l := range *s.logs.Load() {
 		st.Logs++
 		st.Bytes += l.Bytes
+		st.Expiries += l.Alarms.Count
 	}
 	return st
 }
