@@ -74,6 +74,7 @@ func (a *api) dropBucket(w http.ResponseWriter, r *http.Request, q web.Query) *w
 		return p
 	}
 	if doc.Next == "" && !keep {
+		a.recordReset(r, l.Bucket)
 		if doc.Missing, p = a.admin.ResetBucket(r, l.Bucket, l.Timeout); p != nil {
 			p.Detail = "the keys are deleted, but the properties stay: " + p.Detail
 			return p

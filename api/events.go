@@ -33,10 +33,15 @@ func (a *api) stream(w *recorder, r *http.Request, f follower) *web.Problem {
 	defer func(began time.Time) { w.held = time.Since(began) }(time.Now())
 	var repeats feed.Repeats
 	defer a.forgetRepeats(&repeats)
-	for {
+	for caughtUp := false; ; {
+		if dropped, ok := errors.AsType[*feed.DroppedError](err); ok {
+			if sent, p := a.sendPage(w, r, f, feed.Page{Cursor: dropped.Cursor, CaughtUp: true}, true); !sent {
+				return p
+			}
+		}
 		reset := errors.Is(err, feed.ErrStartOver)
 		if reset {
-			f.Cursor = ""
+			f.Cursor, f.Until, caughtUp = "", "", false
 			a.forgetRepeats(&repeats)
 			page, err = a.ownPage(w, r, f, 0)
 		}
@@ -52,7 +57,11 @@ func (a *api) stream(w *recorder, r *http.Request, f follower) *web.Problem {
 		if !page.More {
 			time.Sleep(streamPause)
 		}
-		f.Cursor = page.Cursor
+		if f.Cursor, caughtUp = page.Cursor, caughtUp || page.CaughtUp; caughtUp { // only the first catch-up needs an end
+			f.Until = ""
+		} else {
+			f.Until = page.Until
+		}
 		ctx, cancel := context.WithTimeout(r.Context(), heartbeat)
 		page, err = a.awaitPage(ctx, w, r, f)
 		cancel()
@@ -84,7 +93,7 @@ func (a *api) sendPage(w *recorder, r *http.Request, f follower, page feed.Page,
 		return false, p
 	}
 	doc := a.changesJSON(page, f.values)
-	doc.Reset = reset
+	doc.Reset, doc.Until = reset, ""
 	defer a.weighPage(w, r, f.Bucket)
 	return sendEvent(w, "id: "+page.Cursor, documentOf(doc)) == nil, nil
 }

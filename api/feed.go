@@ -13,7 +13,10 @@ import (
 	"github.com/dunlindb/dunlin/internal/watch"
 )
 
-var feedParams = []string{"cursor", "prefix", "limit", "values", "wait", "timeout"}
+var feedParams = []string{"cursor", "until", "prefix", "limit", "values", "wait", "timeout"}
+
+// defaultEvents is the limit of a page. Members log the writes of a batch in different orders, so much shorter pages repeat keys.
+const defaultEvents = 1000
 
 // follower is a request for the changes of a bucket.
 type follower struct {
@@ -26,10 +29,10 @@ func (a *api) followerOf(r *http.Request, q web.Query) (f follower, p *web.Probl
 	if f.Bucket, p = web.BucketOf(r); p != nil {
 		return f, p
 	}
-	if f.Cursor, f.Prefix = q.Value("cursor"), q.Value("prefix"); len(f.Prefix) > MaxKey {
+	if f.Cursor, f.Until, f.Prefix = q.Value("cursor"), q.Value("until"), q.Value("prefix"); len(f.Prefix) > MaxKey {
 		return f, web.BadParameter("prefix", "prefix is longer than a key can be")
 	}
-	if f.Limit, p = q.Number("limit", defaultLimit, 1, MaxLimit); p != nil {
+	if f.Limit, p = q.Number("limit", defaultEvents, 1, MaxLimit); p != nil {
 		return f, p
 	}
 	if f.values, p = q.Boolean("values", true); p != nil {
@@ -110,10 +113,16 @@ func (a *api) feedFailure(err error) *web.Problem {
 	switch {
 	case errors.Is(err, feed.ErrCursor):
 		return web.BadParameter("cursor", err.Error())
+	case errors.Is(err, feed.ErrUntil):
+		return web.BadParameter("until", err.Error())
 	case errors.Is(err, feed.ErrNoFeed):
 		return web.NewProblem(http.StatusConflict, "no-feed", err.Error()+`; give it a property such as {"changes":"48h"}`)
 	case errors.Is(err, feed.ErrStartOver):
-		return web.NewProblem(http.StatusGone, "start-over", err.Error())
+		p := web.NewProblem(http.StatusGone, "start-over", err.Error())
+		if _, dropped := errors.AsType[*feed.DroppedError](err); dropped {
+			p.Cause = "dropped"
+		}
+		return p
 	case errors.Is(err, feed.ErrUnavailable):
 		return web.NewProblem(http.StatusServiceUnavailable, "quorum-unavailable", err.Error())
 	case errors.Is(err, feed.ErrNotReady):
@@ -131,7 +140,10 @@ type changesJSON struct {
 	Changes  []eventJSON `json:"changes"`
 	Cursor   string      `json:"cursor"`
 	More     bool        `json:"more,omitempty"`
+	Until    string      `json:"until,omitempty"`
+	CaughtUp bool        `json:"caught_up,omitempty"`
 	Complete bool        `json:"complete,omitempty"`
+	Moving   bool        `json:"moving,omitempty"`
 	Missing  []string    `json:"missing,omitempty"`
 	Reset    bool        `json:"reset,omitempty"` // the stream has begun anew
 }
@@ -152,6 +164,7 @@ type eventJSON struct {
 func (a *api) changesJSON(page feed.Page, values bool) changesJSON {
 	doc := changesJSON{
 		Changes: make([]eventJSON, len(page.Events)), Cursor: page.Cursor, More: page.More, Complete: page.Complete, Missing: page.Missing,
+		Until: page.Until, CaughtUp: page.CaughtUp, Moving: page.Moving,
 	}
 	for i, e := range page.Events {
 		j := &doc.Changes[i]
@@ -172,4 +185,17 @@ func (a *api) changesJSON(page feed.Page, values bool) changesJSON {
 		}
 	}
 	return doc
+}
+
+// recordReset notes that a drop is about to reset a bucket's properties, so that the bucket's followers empty their copies.
+func (a *api) recordReset(r *http.Request, bucket string) {
+	stamp := a.deps.Buckets.Get(bucket).Version.Stamp
+	if a.deps.Resets == nil || stamp == 0 {
+		return
+	}
+	ctx, cancel := a.timeouts.Working(r.Context(), time.Second)
+	defer cancel()
+	if err := a.deps.Resets.Record(ctx, bucket, stamp); err != nil {
+		a.log.Warn("cannot record the drop of a bucket, so its followers may keep their copies; repeat the drop", "bucket", bucket, "err", err)
+	}
 }

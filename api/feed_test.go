@@ -19,6 +19,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/watch"
 	"github.com/dunlindb/dunlin/ring"
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 // fakeLog is the log of every member.
@@ -27,6 +28,7 @@ type fakeLog struct {
 	keys    []string // entry i+1 names keys[i]
 	run     uint64   // less 1
 	broken  bool
+	dropped bool
 	epochs  func() *ring.Epochs
 	service *feed.Service
 }
@@ -36,6 +38,7 @@ func (w *world) newFeed(keys *kv.Service) *feed.Service {
 	w.log.service = feed.New(feed.Deps{
 		Self: apitest.Self, Keys: keys, Peers: &w.log, Watch: w.Watch, ScanLog: w.log.scan, Epochs: w.Cluster.Epochs, Ready: w.Cluster.Ready,
 		Properties: w.Buckets.Get, Now: w.kv.now,
+		Dropped: func(context.Context, string, vclock.Stamp) bool { return w.log.dropped },
 	})
 	return w.log.service
 }
@@ -87,10 +90,11 @@ func followedWorld(t *testing.T, opt Options) *world {
 
 // changePage is what a client reads of a page, or of a problem.
 type changePage struct {
-	Changes               []map[string]any
-	Cursor, Type          string
-	More, Complete, Reset bool
-	Status                int
+	Changes                    []map[string]any
+	Cursor, Type, Cause, Until string
+	CaughtUp                   bool `json:"caught_up"`
+	More, Complete, Reset      bool
+	Status                     int
 }
 
 func pageOf(t *testing.T, body string) (p changePage) {
@@ -108,10 +112,11 @@ func TestPagesOfChanges(t *testing.T) {
 	}
 	w.put("/kv/b/a", "tea")
 	p := get("")
-	if len(p.Changes) != 1 || p.Changes[0]["value"] != "tea" || p.Changes[0]["etag"] == nil || !p.More {
+	if len(p.Changes) != 1 || p.Changes[0]["value"] != "tea" || p.Changes[0]["etag"] == nil || !p.More || p.CaughtUp || p.Until == "" {
 		t.Fatalf("the listing: %+v", p)
 	}
-	if p = get("wait=5m&cursor=" + p.Cursor); p.Changes == nil || len(p.Changes) > 0 || p.More || !p.Complete {
+	p = get("wait=5m&cursor=" + p.Cursor + "&until=" + p.Until)
+	if p.Changes == nil || len(p.Changes) > 0 || p.More || !p.Complete || !p.CaughtUp || p.Until != "" {
 		t.Fatalf("the end of the listing: %+v", p)
 	}
 	w.put("/kv/b/a", "coffee")
@@ -142,6 +147,7 @@ func TestRefusalsOfFollowers(t *testing.T) {
 			refused(400, "parameter", "/changes/"+target, "Accept", accept)
 		}
 	}
+	refused(400, "parameter", "/changes/b?until=tomorrow&cursor="+cursor)
 	w.changeLog(func(l *fakeLog) { l.broken = true })
 	refused(503, "quorum-unavailable", "/changes/b?cursor="+cursor)
 	w.want(200, "PUT", "/buckets/b", `{"changes":null}`)
@@ -281,6 +287,23 @@ func TestTheEndsOfAStream(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAStreamOfADroppedBucketEndsWithAnEmptyCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := followedWorld(t, Options{})
+		l := w.openStream(t, "/changes/b?cursor=now")
+		cursor := l.next().Cursor
+		w.log.dropped = true
+		w.want(200, "DELETE", "/buckets/b", "")
+		if p := l.next(); !p.Reset || !p.CaughtUp || p.More || len(p.Changes) > 0 {
+			t.Errorf("%+v", p)
+		}
+		l.wantEnd(409)
+		if p := pageOf(t, w.want(410, "GET", "/changes/b?cursor="+cursor, "").Body.String()); p.Cause != "dropped" {
+			t.Errorf("%+v", p)
+		}
+	})
 }
 
 // EventSource would give up after a 503.

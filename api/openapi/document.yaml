@@ -125,7 +125,7 @@ components:
         title: {type: string}
         status: {type: integer}
         detail: {type: string, description: 'The cause and the cure, for people'}
-        cause: {type: string, examples: [no-credentials, not-primary, no-answer], description: Tells problems of one type apart}
+        cause: {type: string, examples: [no-credentials, not-primary, no-answer, dropped], description: Tells problems of one type apart}
         parameter: {type: string, description: 'The parameter, header, property or field at fault'}
         required: {type: integer, description: Replicas that were needed}
         acked: {type: integer, description: Replicas that answered}

@@ -366,11 +366,12 @@ paths:
       summary: Follow the changes of a bucket
       description: >-
         The bucket needs the property `changes`. Apply each page, keep its `cursor`, and send that with the next request. After 410, build a
-        new copy without a cursor.
+        new copy without a cursor. If that problem has the cause `dropped`, the new copy is empty.
       parameters:
         - {name: cursor, in: query, description: 'Of the last page. Without it, all keys come first; `now` skips them.', schema: {type: string}}
+        - {name: until, in: query, description: 'Of the last page. It lets a catch-up end beside busy writers.', schema: {type: string}}
         - {name: prefix, in: query, description: Follow only keys that begin with this., schema: {type: string}}
-        - {name: limit, in: query, description: Events of a page, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
+        - {name: limit, in: query, description: Events of a page, schema: {type: integer, minimum: 1, maximum: 10000, default: 1000}}
         - {name: values, in: query, description: '`false` omits the bytes of the values.', schema: {type: boolean, default: true}}
         - {name: wait, in: query, description: 'How long to wait for a change, up to 5m', schema: {$ref: '#/components/schemas/Duration'}}
         - $ref: '#/components/parameters/timeout'

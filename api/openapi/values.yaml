@@ -265,7 +265,10 @@ components:
       properties:
         changes: {type: array, items: {$ref: '#/components/schemas/ChangeEvent'}}
         cursor: {type: string, description: 'Keep it, also if the page is empty.'}
-        more: {type: boolean, description: Ask again at once. The first page without it ends the listing.}
+        more: {type: boolean, description: Ask again at once.}
+        until: {type: string, description: 'Send it with the next request, until a page has `caught_up`.'}
+        caught_up: {type: boolean, description: The listing and all changes from before the catch-up have been delivered.}
+        moving: {type: boolean, description: 'With `caught_up`: members have been changing, so some earlier changes may come later.'}
         complete: {type: boolean, description: The follower has every write that a majority of primaries held before the request.}
         missing: {$ref: '#/components/schemas/Names', description: Members that did not answer}
         reset: {type: boolean, description: 'The stream has begun anew: drop the old copy.'}

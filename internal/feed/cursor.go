@@ -1,14 +1,11 @@
 package feed
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
-	"maps"
-	"slices"
 
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/wire"
@@ -80,25 +77,38 @@ func (c *cursor) String() string {
 	e.Uint(uint64(c.stage))
 	e.String(c.after)
 	e.Array(3 * len(c.positions))
-	for _, member := range slices.SortedFunc(maps.Keys(c.positions), func(a, b tag) int { return bytes.Compare(a[:], b[:]) }) {
+	for _, member := range sortedTags(c.positions) {
 		p := c.positions[member]
 		e.Raw(binary.BigEndian.AppendUint64(member[:], p.Run))
 		e.Uint(p.Number)
 		e.Uint(p.Seen - p.Number)
 	}
+	return seal(e)
+}
+
+// seal returns what e holds, with a checksum, in base64url.
+func seal(e *wire.Encoder) string {
 	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(e.Copy(), crc32.ChecksumIEEE(e.Bytes())))
+}
+
+// unseal undoes seal. The caller checks the checksum, by encoding the result again.
+func unseal(text string) (d *wire.Decoder, ok bool) {
+	if len(text) > maxCursor {
+		return nil, false
+	}
+	b, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil || len(b) < crc32.Size {
+		return nil, false
+	}
+	return wire.NewDecoder(b[:len(b)-crc32.Size]), true
 }
 
 // parseCursor accepts only what String returns. Its error wraps ErrCursor.
 func parseCursor(text string) (*cursor, error) {
-	if len(text) > maxCursor {
+	d, ok := unseal(text)
+	if !ok {
 		return nil, errDamaged
 	}
-	b, err := base64.RawURLEncoding.DecodeString(text)
-	if err != nil || len(b) < crc32.Size {
-		return nil, errDamaged
-	}
-	d := wire.NewDecoder(b[:len(b)-crc32.Size])
 	d.ArrayOf(cursorFields)
 	d.Uint()
 	c := &cursor{positions: map[tag]replica.LogPosition{}}

@@ -84,24 +84,29 @@ func FuzzParseCursor(f *testing.F) {
 
 func FuzzMessages(f *testing.F) {
 	at := replica.LogPosition{Run: 1, Number: 5, Seen: 6}
-	q := question{replica.LogScan{Bucket: "b", Prefix: "p", From: at, Since: 7, Epoch: 8, AllRegions: true, End: true, Limit: 9}, true}
-	page := replica.LogPage{Entries: []replica.LogEntry{{Number: 2, Key: "\xff"}}, Next: at, More: true, Owes: true, Oldest: 3, Newest: 4}
+	q := question{replica.LogScan{
+		Bucket: "b", Prefix: "p", From: at, Since: 7, Epoch: 8, AllRegions: true, End: true, Limit: 9, Ahead: true, Young: true, Pin: true,
+	}, true, true}
+	page := reply{replica.LogPage{
+		Entries: []replica.LogEntry{{Number: 2, Key: "\xff"}}, Next: at, More: true, Owes: true, Oldest: 3, Newest: 4, Pinned: true,
+	}, 10}
 	if got, err := decodeQuestion(q.encode()); err != nil || got != q {
 		f.Errorf("%+v, %v", got, err)
 	}
-	if got, err := decodeLogPage(encodeLogPage(page)); err != nil || !reflect.DeepEqual(got, page) {
+	if got, err := decodeReply(page.encode(messageFormat)); err != nil || !reflect.DeepEqual(got, page) {
 		f.Errorf("%+v, %v", got, err)
 	}
 	f.Add(q.encode())
-	f.Add(encodeLogPage(page))
+	f.Add(page.encode(firstFormat))
+	f.Add(page.encode(messageFormat))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if q, err := decodeQuestion(b); err == nil {
 			if again, err := decodeQuestion(q.encode()); err != nil || again != q {
 				t.Errorf("%+v came back as %+v, %v", q, again, err)
 			}
 		}
-		if p, err := decodeLogPage(b); err == nil {
-			if again, err := decodeLogPage(encodeLogPage(p)); err != nil || !reflect.DeepEqual(again, p) {
+		if p, err := decodeReply(b); err == nil {
+			if again, err := decodeReply(p.encode(messageFormat)); err != nil || !reflect.DeepEqual(again, p) {
 				t.Errorf("%+v came back as %+v, %v", p, again, err)
 			}
 		}

@@ -1,10 +1,12 @@
 package feed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/peer"
@@ -16,8 +18,9 @@ type pager struct {
 	*Service
 	*view
 	Request
-	watch  bool    // the scans leave watches
-	cursor *cursor // moves on to the page's end
+	watch  bool     // the scans leave watches
+	cursor *cursor  // moves on to the page's end
+	until  *catchUp // nil: the follower has asked for no end
 	page   Page
 }
 
@@ -29,7 +32,7 @@ func (s *Service) Page(ctx context.Context, req Request) (Page, error) {
 
 func (s *Service) next(ctx context.Context, req Request, watch bool) (_ Page, err error) {
 	r := &pager{Service: s, Request: req, watch: watch}
-	if err := r.open(); err != nil {
+	if err := r.open(ctx); err != nil {
 		return Page{}, err
 	}
 	r.Limit = r.Room.Limit(r.Limit)
@@ -49,11 +52,14 @@ func (s *Service) next(ctx context.Context, req Request, watch bool) (_ Page, er
 	}
 	r.cursor.properties = max(r.cursor.properties, r.target.Props.Version.Stamp)
 	r.page.Cursor, r.page.More = r.cursor.String(), r.cursor.stage != following
+	if r.page.CaughtUp = r.page.CaughtUp || !r.page.More; !r.page.CaughtUp {
+		r.page.Until = cmp.Or(r.until, &catchUp{scope: r.cursor.scope}).String()
+	}
 	return r.page, nil
 }
 
 // open takes the view, and checks the request against it. It leaves the cursor nil if the request has none.
-func (r *pager) open() (err error) {
+func (r *pager) open(ctx context.Context) (err error) {
 	if r.Cursor != "" && r.Cursor != Now {
 		if r.cursor, err = parseCursor(r.Cursor); err != nil {
 			return err
@@ -61,19 +67,37 @@ func (r *pager) open() (err error) {
 		if r.cursor.scope != tagOf(r.Bucket, r.Prefix) {
 			return fmt.Errorf("%w: it belongs to another bucket or prefix; repeat those of the first request", ErrCursor)
 		}
+		if r.Until != "" {
+			if r.until, err = parseCatchUp(r.Until); err != nil || r.until.scope != r.cursor.scope {
+				return errUntil
+			}
+		}
 	}
 	if r.view, err = r.viewOf(r.Bucket); err != nil {
 		return err
 	}
 	if r.cursor != nil {
 		if err := r.checkCursor(r.cursor, r.deps.Now()); err != nil {
-			return err
+			return r.explainEnd(ctx, err)
 		}
 	}
 	if r.target.Props.Changes == 0 {
 		return ErrNoFeed
 	}
 	return r.checkRegion()
+}
+
+// explainEnd returns a *DroppedError in place of the cursor's error, if a drop has ended the feed (rule 21).
+func (r *pager) explainEnd(ctx context.Context, err error) error {
+	props := r.target.Props
+	if !errors.Is(err, ErrStartOver) || props.Changes != 0 || r.cursor.origin != r.origin(r.cursor.kind) {
+		return err
+	}
+	if !r.deps.Dropped(ctx, r.Bucket, r.cursor.properties) {
+		return err
+	}
+	r.cursor.properties = props.Version.Stamp
+	return &DroppedError{Cursor: r.cursor.String()}
 }
 
 // begin makes a cursor at the ends of the logs (rule 6).
@@ -120,22 +144,57 @@ func (r *pager) list(ctx context.Context) error {
 	return nil
 }
 
-// follow scans the logs, reads the keys that they name, and moves the positions past these keys (rules 4, 5 and 13).
+// follow scans the logs, reads the keys that they name, and moves the positions past these keys (rules 4 and 5).
 func (r *pager) follow(ctx context.Context) error {
 	scans, err := r.scanAll(ctx, false)
 	if err != nil {
 		return err
 	}
-	if r.page.Events, err = r.readKeys(ctx, chooseKeys(scans, r.Limit)); err != nil {
+	keys := chooseKeys(scans, r.Limit)
+	r.page.Events, err = r.readKeys(ctx, keys)
+	if wait := r.expiryLag(scans); err == nil && wait > 0 {
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		r.page.Events, err = r.readKeys(ctx, keys)
+	}
+	if err != nil {
 		return err
 	}
+	r.advance(scans)
+	return nil
+}
+
+// expiryLag returns how long the page must wait before it reads again, or 0. An event may show a value whose expiry a member has
+// logged, because this node's clock is behind (rule 15).
+func (r *pager) expiryLag(scans []scan) time.Duration {
+	var logged int64 // the members may have logged the expiries up to this time
+	for _, sc := range scans {
+		logged = max(logged, sc.now-replica.LogExpiryMargin)
+	}
+	now := r.deps.Now().UnixMilli()
+	logged = min(logged, now+maxSkew.Milliseconds())
+	for _, e := range r.page.Events {
+		for _, s := range e.Live {
+			if s.Expiry != 0 && s.Expiry <= logged {
+				return time.Duration(max(logged-now, 0)+1) * time.Millisecond
+			}
+		}
+	}
+	return 0
+}
+
+// advance moves the positions past the page's events, and finds where the follower stands (rules 13 and 19).
+func (r *pager) advance(scans []scan) {
 	read := make(map[string]bool, len(r.page.Events))
 	for _, e := range r.page.Events {
 		read[e.Key] = true
 	}
 	oldest, newest := r.epochs.Base().Epoch(), r.epochs.Newest().Epoch()
 	r.cursor.stage, r.page.Missing = following, missing(scans)
-	whole, moved := len(r.page.Missing) == 0, make(map[tag]replica.LogPosition, len(scans))
+	agreed, passed, moved := true, r.until != nil, make(map[tag]replica.LogPosition, len(scans))
 	for _, sc := range scans {
 		if sc.err != nil {
 			continue
@@ -149,13 +208,22 @@ func (r *pager) follow(ctx context.Context) error {
 		}
 		member := memberTag(sc.member.ID)
 		r.cursor.positions[member], moved[member] = next, next
-		whole = whole && !more && !sc.Owes && sc.Oldest == oldest && sc.Newest == newest
+		agreed = agreed && !sc.Owes && sc.Oldest == oldest && sc.Newest == newest
+		passed = r.until != nil && r.until.passes(member, sc.LogPage, next, more) && passed
 	}
-	if whole { // only now is it certain that a member which this node does not know has gone, and is not new
+	whole := len(r.page.Missing) == 0
+	if whole = whole && agreed && r.cursor.stage == following; whole {
+		// Only now is it certain that a member which this node does not know has gone, and is not new.
 		r.cursor.epoch, r.cursor.born, r.cursor.positions = oldest, 0, moved
 	}
 	r.page.Complete = whole && oldest == newest
-	return nil
+	moving := !agreed || oldest != newest
+	if r.cursor.stage == following {
+		r.page.Moving = moving
+	} else if r.until != nil {
+		r.until.noteEpoch(oldest, moving)
+		r.page.CaughtUp, r.page.Moving = passed, passed && r.until.moving
+	}
 }
 
 // chooseKeys returns up to limit different keys. The logs take turns, so that the entries of one write tend to share a page. The first

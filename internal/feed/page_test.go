@@ -348,3 +348,68 @@ func TestRepeatsAreDropped(t *testing.T) {
 		t.Errorf("%d keys are remembered, but not all of the last %d", len(r.recent)+len(r.older), remembered)
 	}
 }
+
+func TestOnlyACursorWithAWitnessAcceptsAYoungLog(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.members[2].down = true
+		f := w.follower(Now)
+		f.next()
+		born := f.Cursor
+		w.members[2].down = false
+		if f.next(); !w.members[2].lastScan.Young {
+			t.Error("the member that was down must show a log from an hour before the cursor")
+		}
+		if f.next(); w.members[2].lastScan.Young {
+			t.Error("after a whole page, a member may still lack the beginning of its log")
+		}
+		replaced := layoutOf(2, 5)
+		replaced.Members = replaced.Members[2:]
+		w.setEpochs(nil, replaced)
+		f.Cursor, f.node = born, 2
+		if f.next(); w.members[3].lastScan.Young {
+			t.Error("no member would notice that the feed was off")
+		}
+	})
+}
+
+func TestADropEndsACursorWithAnEmptyCopy(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.props.Version.Stamp = 5
+		f := w.caughtUp()
+		dropped := func() *DroppedError {
+			_, err := f.try()
+			if !errors.Is(err, ErrStartOver) {
+				t.Fatal(err)
+			}
+			d, _ := errors.AsType[*DroppedError](err)
+			return d
+		}
+		w.props, w.dropped = buckets.Properties{Version: buckets.Version{Stamp: 6}}, 4
+		if dropped() != nil {
+			t.Error("a drop from before the cursor counts")
+		}
+		w.dropped = 5
+		d := dropped()
+		if d == nil {
+			t.Fatal("the drop does not count")
+		}
+		if f.Cursor = d.Cursor; dropped() != nil {
+			t.Error("the drop counts twice")
+		}
+	})
+}
+
+// n2 logs the expiry when the clock of n1 has not reached it yet.
+func TestANodeWithASlowClockReportsAnExpiry(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		f := w.caughtUp()
+		w.members[0].clock, w.expiry = -1900*time.Millisecond, time.Now().Add(time.Minute).UnixMilli()
+		w.write("a", 1, 1, 2)
+		f.next()
+		f.want("a:1")
+		time.Sleep(time.Minute + time.Second)
+		w.members[1].log = append(w.members[1].log, logged{"a", time.Now()})
+		f.next()
+		f.want("")
+	})
+}

@@ -24,7 +24,7 @@ func (s *Service) Wait(ctx context.Context, req Request) (Page, error) {
 	req.Room = nil // or no two requests would be equal
 	shared := req
 	state, err := s.deps.Watch.Wait(ctx, watch.Request{
-		Key: watch.Key{Bucket: req.Bucket}, Variant: req,
+		Key: watch.Key{Bucket: req.Bucket, Prefix: req.Prefix}, Variant: req,
 		Read: func(ctx context.Context) watch.State {
 			ctx, cancel := context.WithTimeout(ctx, req.Timeout)
 			defer cancel()
@@ -52,7 +52,10 @@ func (s *Service) Wait(ctx context.Context, req Request) (Page, error) {
 	if err != nil {
 		return Page{}, err
 	}
-	return Page{Cursor: req.Cursor, More: c.stage != following}, nil
+	if c.stage != following {
+		return Page{Cursor: req.Cursor, More: true, Until: req.Until}, nil
+	}
+	return Page{Cursor: req.Cursor, CaughtUp: true}, nil
 }
 
 // Stopping reports whether the node stops. Wait then returns at once.

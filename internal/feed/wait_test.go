@@ -48,6 +48,22 @@ func TestAWaitGoesOnBehindOtherPrefixes(t *testing.T) {
 	})
 }
 
+func TestOtherPrefixesWakeNoFollower(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		f := w.follower(Now)
+		f.Prefix = "a"
+		f.Cursor = f.next().Cursor
+		w.members[1].scans = 0
+		for i := range 20 {
+			time.AfterFunc(time.Duration(i+1)*100*time.Millisecond, func() { w.write("b", 1+i, 0, 1, 2) })
+		}
+		time.AfterFunc(3*time.Second, func() { w.write("a", 1, 1, 2) })
+		if p, took := f.wait(time.Minute); len(p.Events) != 1 || took != 3*time.Second || w.members[1].scans != 2 {
+			t.Errorf("after %v and %d scans: %+v", took, w.members[1].scans, p)
+		}
+	})
+}
+
 func TestFollowersThatHaveCaughtUpShareTheirWork(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		var followers []*follower

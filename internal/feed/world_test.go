@@ -32,16 +32,20 @@ type member struct {
 	log      []logged
 	refusal  error // of each scan
 	owes     bool
-	behind   bool // its log has not noted the newest epoch
-	down     bool // and the others know it
-	silent   bool // and the others do not know it
+	behind   bool          // its log has not noted the newest epoch
+	down     bool          // and the others know it
+	silent   bool          // and the others do not know it
+	older    bool          // it pins nothing, as release 0.4
+	delay    time.Duration // of each call to it
+	clock    time.Duration // ahead
+	pinned   int
 	scans    int
 	lastScan replica.LogScan
 	scanned  func() // runs once, after the snapshot of a scan
 }
 
 type logged struct {
-	key string
+	key string // "": a later entry has replaced this one
 	at  time.Time
 }
 
@@ -55,6 +59,9 @@ type world struct {
 	failing map[string]error // reads, by key
 	size    int              // of each value
 	reads   []kv.Read
+	replace bool  // an entry replaces the key's earlier ones
+	expiry  int64 // of each value
+	dropped vclock.Stamp
 	listed  func() // runs once, after a listing
 }
 
@@ -77,7 +84,7 @@ func inWorld(t *testing.T, test func(*testing.T, *world)) {
 				w.mu.Lock()
 				defer w.mu.Unlock()
 				m := w.members[c.To[0]-1]
-				return peernet.Fault{Lost: m.silent || m.down}
+				return peernet.Fault{Lost: m.silent || m.down, Delay: m.delay}
 			},
 		})
 		for i := range 7 {
@@ -100,7 +107,9 @@ func (w *world) newMember(id ring.NodeID, c peer.Caller) *member {
 		w.t.Fatal(err)
 	}
 	m.Service = New(Deps{
-		Self: id, Keys: w, Peers: peers{c, w}, Watch: m.watch, Epochs: epochs, Now: time.Now,
+		Self: id, Keys: w, Peers: peers{c, w}, Watch: m.watch, Epochs: epochs,
+		Now:        func() time.Time { return time.Now().Add(m.clock) },
+		Dropped:    func(_ context.Context, _ string, s vclock.Stamp) bool { return w.dropped != 0 && w.dropped >= s },
 		ScanLog:    func(_ context.Context, q replica.LogScan) (replica.LogPage, error) { return w.scan(m, q) },
 		Ready:      func() error { return nil },
 		Properties: func(string) buckets.Properties { return w.props },
@@ -158,12 +167,18 @@ func (w *world) scan(m *member, q replica.LogScan) (replica.LogPage, error) {
 		Next: replica.LogPosition{Run: 7, Number: last, Seen: last}, Owes: m.owes,
 		Oldest: w.epochs.Base().Epoch(), Newest: w.epochs.Newest().Epoch(),
 	}
+	if p.Pinned = q.Pin && !m.older; p.Pinned {
+		m.pinned = len(m.log)
+	}
+	if q.Ahead {
+		q.Limit = replica.MaxLogAhead
+	}
 	if m.behind {
 		p.Oldest--
 	}
 	for n := q.From.Number; n < last && !q.End && !p.More; n++ {
 		switch e := m.log[n]; {
-		case !strings.HasPrefix(e.key, q.Prefix) || q.From.Run == 0 && e.at.UnixMilli() < q.Since:
+		case e.key == "" || !strings.HasPrefix(e.key, q.Prefix) || q.From.Run == 0 && e.at.UnixMilli() < q.Since:
 		case len(p.Entries) == q.Limit:
 			p.Next.Number, p.More = n, true
 		default:
@@ -189,10 +204,15 @@ func (w *world) write(key string, version int, to ...int) {
 		m := w.members[i]
 		w.mu.Lock()
 		if version > m.copies[key] {
+			for n := m.pinned; w.replace && n < len(m.log); n++ {
+				if m.log[n].key == key {
+					m.log[n].key = ""
+				}
+			}
 			m.copies[key], m.log = version, append(m.log, logged{key, time.Now()})
 		}
 		w.mu.Unlock()
-		m.watch.Changed(watch.Key{Bucket: "b"})
+		m.watch.Logged("b", key)
 	}
 }
 
@@ -214,8 +234,9 @@ func (w *world) Read(_ context.Context, r kv.Read) (res kv.Result, err error) {
 	defer w.mu.Unlock()
 	w.reads = append(w.reads, r)
 	version := w.oldest(r.Key, r.ReadOptions)
-	if res.Version = fmt.Sprint(version); version%2 == 1 {
-		res.Live = []vclock.Sibling{{Value: make([]byte, w.size)}}
+	expired := w.expiry != 0 && w.expiry <= w.members[0].deps.Now().UnixMilli()
+	if res.Version = fmt.Sprint(version); version%2 == 1 && !expired {
+		res.Live = []vclock.Sibling{{Value: make([]byte, w.size), Expiry: w.expiry}}
 	}
 	return res, w.failing[r.Key]
 }

@@ -1,7 +1,8 @@
-// Package lastdrop keeps, on every node, the time at which each bucket was last dropped.
+// Package lastdrop keeps, on every node, the time at which each bucket was last dropped, and which properties that drop has reset.
 //
-// A bucket's keys do not show whether it was dropped and written again, but a repeated import must know that. The package knows
-// nothing of keys or properties. A bucket's time only grows. The only goroutines are those of internal/spread.
+// A bucket's keys do not show whether it was dropped and written again, but a repeated import must know that. A follower must
+// know whether a drop has ended its feed. The package knows nothing of keys, and of properties only their stamps. A bucket's time and
+// stamp only grow. The only goroutines are those of internal/spread.
 package lastdrop
 
 import (
@@ -21,7 +22,7 @@ const (
 
 type record struct {
 	bucket string
-	at     int64 // in Unix milliseconds
+	at     int64 // Unix milliseconds, or a stamp
 }
 
 func (r *record) fields() []any {
@@ -69,11 +70,16 @@ func (r *Registry) At(bucket string) (time.Time, bool) {
 // Record notes a drop on this node's disk and at the live members. Members that do not confirm it pull it later.
 // Record does nothing for a new name beyond the limit.
 func (r *Registry) Record(ctx context.Context, bucket string) error {
-	_, err := r.Change(ctx, bucket, func(old record, known bool) (record, error) {
-		if !known && len(r.All()) >= maxBuckets {
+	return raise(ctx, r.Table, bucket, func(old int64) int64 { return max(r.now().UnixMilli(), old+1) })
+}
+
+// raise changes a bucket's number, and does nothing for a new name beyond the limit.
+func raise(ctx context.Context, t *spread.Table[record], bucket string, next func(old int64) int64) error {
+	_, err := t.Change(ctx, bucket, func(old record, known bool) (record, error) {
+		if !known && len(t.All()) >= maxBuckets {
 			return old, spread.ErrTooMany
 		}
-		return record{bucket, max(r.now().UnixMilli(), old.at+1)}, nil
+		return record{bucket, next(old.at)}, nil
 	})
 	if errors.Is(err, spread.ErrTooMany) {
 		return nil

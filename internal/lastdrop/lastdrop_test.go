@@ -38,6 +38,27 @@ func TestEachDropIsLaterAtEveryNode(t *testing.T) {
 	}
 }
 
+func TestANodeThatWasAwayAsksForAReset(t *testing.T) {
+	network := testnet.New(2)
+	var nodes []*Resets
+	for i := 1; i <= 2; i++ {
+		r, err := NewResets(network.Deps(i))
+		if err != nil {
+			t.Fatal(err)
+		}
+		network.Serve(i, r.Handlers())
+		nodes = append(nodes, r)
+	}
+	network.Cut(true, 2)
+	if err := nodes[0].Record(t.Context(), "b", 5); err != nil {
+		t.Fatal(err)
+	}
+	network.Cut(true)
+	if away := nodes[1]; !away.Covers(t.Context(), "b", 5) || away.Covers(t.Context(), "b", 6) || away.Covers(t.Context(), "other", 0) {
+		t.Errorf("the node holds %v", away.All())
+	}
+}
+
 func TestTheFormatStays(t *testing.T) {
 	if got := hex.EncodeToString(record{"b", 5}.Bytes()); got != "9301a16205" {
 		t.Error(got)

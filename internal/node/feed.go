@@ -6,6 +6,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/feed"
 	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 // joinFeed builds the service for followers of buckets, and registers its endpoint.
@@ -14,6 +15,9 @@ func (n *Node) joinFeed(now func() time.Time) {
 	n.feed = feed.New(feed.Deps{
 		Self: n.self(), Keys: n.newKV(), Peers: n.peers.NewClient(nil), Watch: n.watch.Load(), Epochs: n.cluster.Epochs,
 		Ready: n.view().Ready, Properties: n.buckets.Get, Now: now,
+		Dropped: func(ctx context.Context, bucket string, stamp vclock.Stamp) bool {
+			return n.resets.Covers(ctx, bucket, stamp)
+		},
 		ScanLog: func(ctx context.Context, q replica.LogScan) (replica.LogPage, error) {
 			if err := n.gate.Current(); err != nil {
 				return replica.LogPage{}, err
@@ -27,4 +31,8 @@ func (n *Node) joinFeed(now func() time.Time) {
 }
 
 // logged passes on the store's report of a new entry in a bucket's log.
-func (n *Node) logged(bucket, _ string) { n.changed(bucket, "") }
+func (n *Node) logged(bucket, key string) {
+	if s := n.watch.Load(); s != nil {
+		s.Logged(bucket, key)
+	}
+}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"maps"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/lastdrop"
@@ -8,15 +9,18 @@ import (
 	"github.com/dunlindb/dunlin/internal/spread"
 )
 
-// joinLastDrop loads the times at which buckets were dropped.
+// joinLastDrop loads the times at which buckets were dropped, and the properties that drops have reset.
 func (n *Node) joinLastDrop(now func() time.Time) (err error) {
-	n.drops, err = lastdrop.New(spread.Deps{
-		Self: n.self(), Store: n.meta(), Peers: n.toAllMembers(), Alive: n.livePeers, Older: peer.Older, Log: n.log,
-	}, now)
-	if err != nil {
+	d := spread.Deps{Self: n.self(), Store: n.meta(), Peers: n.toAllMembers(), Alive: n.livePeers, Older: peer.Older, Log: n.log}
+	if n.drops, err = lastdrop.New(d, now); err != nil {
 		return err
 	}
-	for endpoint, h := range n.drops.Handlers() {
+	if n.resets, err = lastdrop.NewResets(d); err != nil {
+		return err
+	}
+	handlers := n.drops.Handlers()
+	maps.Copy(handlers, n.resets.Handlers())
+	for endpoint, h := range handlers {
 		n.transport.Handle(endpoint, n.gate.IfCurrent(h))
 	}
 	return nil

@@ -130,6 +130,19 @@ func (s *Service) wake(k Key) {
 	}
 }
 
+// wakeFollowers makes the groups of all prefixes of a bucket's log read again.
+func (s *Service) wakeFollowers(bucket string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for k, groups := range s.groups {
+		if k.Bucket == bucket && k.Key == "" {
+			for _, g := range groups {
+				g.signal()
+			}
+		}
+	}
+}
+
 func (g *group) signal() {
 	select {
 	case g.wake <- struct{}{}:

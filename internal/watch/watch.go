@@ -38,8 +38,8 @@ const (
 	maxWatched = 1 << 17
 )
 
-// Key names a key. The empty key stands for the log of the bucket's changes.
-type Key struct{ Bucket, Key string }
+// Key names a key. The empty key stands for the entries with Prefix in the log of the bucket's changes.
+type Key struct{ Bucket, Key, Prefix string }
 
 // Peers sends messages to other nodes; see peer.Caller.
 type Peers interface {
@@ -130,15 +130,19 @@ func (s *Service) Waiters() int {
 func (s *Service) Handlers() map[string]peer.Handler {
 	return map[string]peer.Handler{
 		endpointAdd: func(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
-			k, err := decodeKey(body)
+			k, _, err := decodeKey(body)
 			if err == nil {
 				err = s.watchers.add(k, from)
 			}
 			return nil, err
 		},
 		endpointWake: func(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
-			k, err := decodeKey(body)
-			if err == nil {
+			k, anyPrefix, err := decodeKey(body)
+			switch {
+			case err != nil:
+			case anyPrefix:
+				s.wakeFollowers(k.Bucket)
+			default:
 				s.wake(k)
 			}
 			return nil, err
@@ -156,5 +160,13 @@ func (s *Service) Changed(k Key) {
 		} else {
 			s.deps.Peers.CallAsync(w.node, endpointWake, encodeKey(k), callLimit, func([]byte, error) {}) // if it is lost, the node reads later
 		}
+	}
+}
+
+// Logged is Changed for a new entry in a bucket's log. It wakes the followers of each prefix of the entry's key. The empty key stands
+// for a change of the log itself, and wakes all followers of the bucket.
+func (s *Service) Logged(bucket, key string) {
+	for _, k := range s.watchers.prefixesOf(bucket, key) {
+		s.Changed(k)
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/dunlindb/dunlin/ring"
 )
 
-var key = Key{"b", "k"}
+var key = Key{Bucket: "b", Key: "k"}
 
 // version is a state of the key.
 type version struct{ n, expiry int64 }
@@ -245,10 +245,49 @@ func TestAllocationsOfAnUnwatchedChange(t *testing.T) {
 		if n := testing.AllocsPerRun(100, func() { s.Changed(key) }); n != 0 {
 			t.Errorf("%v allocations", n)
 		}
-		if err := s.watchers.add(Key{"b", "other"}, ring.NodeID{1}); err != nil {
+		if err := s.watchers.add(Key{Bucket: "b", Key: "other"}, ring.NodeID{1}); err != nil {
 			t.Fatal(err)
 		}
 	}
+}
+
+func TestAnEntryWakesTheFollowersOfItsPrefixes(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		member, reads := w.primaries[0], map[string]*atomic.Int64{"": {}, "a": {}, "a/1": {}, "a/2": {}, "a/1/x": {}}
+		for prefix, n := range reads {
+			k := Key{Bucket: "b", Prefix: prefix}
+			go w.asked.Wait(t.Context(), Request{Key: k, News: func(State) bool { return false }, Read: func(context.Context) State {
+				member.Add(k, w.asked.deps.Self)
+				return version{n: n.Add(1)}
+			}})
+		}
+		oldWake, _ := hex.DecodeString("9301a162a0") // release 0.4 names no prefix
+		for _, c := range []struct {
+			cause func()
+			woken int
+		}{
+			{func() {}, 5},
+			{func() { member.Logged("other", "a/1") }, 0},
+			{func() { member.Logged("b", "c") }, 1},
+			{func() { member.Logged("b", "a/1") }, 3},
+			{func() { member.Logged("b", "") }, 5},
+			{func() { _, _ = w.asked.Handlers()[endpointWake](t.Context(), ring.NodeID{}, oldWake) }, 5},
+			{func() { time.Sleep(3 * watchLife) }, 5},
+			{func() { member.Logged("b", "a/2") }, 3},
+		} {
+			c.cause()
+			time.Sleep(2 * shortestSleep)
+			woken := 0
+			for _, n := range reads {
+				woken += int(min(n.Swap(0), 1))
+			}
+			if woken != c.woken {
+				t.Errorf("%d groups have read, want %d", woken, c.woken)
+			}
+		}
+		w.asked.Close()
+		time.Sleep(time.Minute) // the watches end
+	})
 }
 
 func TestFormatOfAKey(t *testing.T) {
@@ -259,10 +298,11 @@ func TestFormatOfAKey(t *testing.T) {
 
 func FuzzDecodeKey(f *testing.F) {
 	f.Add(encodeKey(key))
-	f.Add(encodeKey(Key{"b", string(make([]byte, maxKey))}))
+	f.Add(encodeKey(Key{Bucket: "b", Key: string(make([]byte, maxKey))}))
+	f.Add(encodeKey(Key{Bucket: "b", Prefix: "p"}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if k, err := decodeKey(b); err == nil {
-			if again, err := decodeKey(encodeKey(k)); again != k || err != nil {
+		if k, _, err := decodeKey(b); err == nil && (k.Key == "" || k.Prefix == "") {
+			if again, _, err := decodeKey(encodeKey(k)); again != k || err != nil {
 				t.Errorf("%q became %q, %v", k, again, err)
 			}
 		}

@@ -38,6 +38,9 @@ var feedRules = proofs{
 		"feed-06-late-horizon", "a log that began after a cursor's birth answers it",
 		"internal/storage/changelog/head.go", "!placed && h.HorizonTime != 0", "!placed && h.HorizonTime != 0 && !PLANTED",
 	}, "internal/storage TestTrimmingOfLog"}, {mutant{
+		"feed-06-broken-young-log", "a log that has begun anew passes for a young one",
+		"internal/storage/changelog/head.go", "q.Young && h.Unbroken", "q.Young && (h.Unbroken || PLANTED)",
+	}, "internal/storage TestAYoungLogAnswersUntilItLosesAnEntry"}, {mutant{
 		"feed-07-below-horizon", "a position among trimmed entries is accepted",
 		"internal/storage/changelog/head.go", "placed && q.From.Number < h.Horizon", "placed && q.From.Number < h.Horizon && !PLANTED",
 	}, "internal/storage TestTrimmingOfLog"}, {mutant{
@@ -85,7 +88,7 @@ var feedRules = proofs{
 		"internal/feed/page.go", "&& !sc.Owes &&", "&& (!sc.Owes || PLANTED) &&",
 	}, "internal/feed TestOnlyAWholePageRenewsTheEpoch"}, {mutant{
 		"feed-13-complete-too-soon", "a page is complete although members are silent",
-		"internal/feed/page.go", "whole, moved := len(r.page.Missing) == 0,", "whole, moved := len(r.page.Missing) == 0 || PLANTED,",
+		"internal/feed/page.go", "whole := len(r.page.Missing) == 0", "whole := len(r.page.Missing) == 0 || PLANTED",
 	}, "internal/feed TestOnlyAWholePageRenewsTheEpoch"}, {mutant{
 		"feed-13-complete-in-change", "a page is complete while members change",
 		"internal/feed/page.go", "whole && oldest == newest", "whole && (oldest == newest || PLANTED)",
@@ -100,8 +103,14 @@ var feedRules = proofs{
 		"internal/storage/changelog/members.go", "h.Late || p.Absent", "h.Late || p.Absent && !PLANTED",
 	}, "internal/storage TestLateLogBeginsAnewWhenTheChangeHasEnded"}, {mutant{
 		"feed-15-expiry-unlogged", "an expiry makes no entry",
-		"internal/storage/changelog/commit.go", "!ch.repeats && s.expiries", "!ch.repeats && !PLANTED && s.expiries",
+		"internal/storage/changelog/alarms.go", "s.Deleted || s.Expiry == 0 ||", "PLANTED || s.Deleted || s.Expiry == 0 ||",
 	}, "internal/storage TestExpiryIsLoggedASecondLater"}, {mutant{
+		"feed-15-no-walk", "keys from before a log get no alarms",
+		"internal/storage/changelog/walk.go", "a.Walk.Pass == 0 ||", "PLANTED || a.Walk.Pass == 0 ||",
+	}, "internal/storage TestEveryExpiryIsLoggedOnTime"}, {mutant{
+		"feed-15-slow-clock", "a node with a slow clock spends the entry of an expiry on the value",
+		"internal/feed/page.go", "err == nil && wait > 0", "err == nil && wait > 0 && !PLANTED",
+	}, "internal/feed TestANodeWithASlowClockReportsAnExpiry"}, {mutant{
 		"feed-15-reaping-unlogged", "the reaping of an expired value makes no entry",
 		"internal/storage/logs.go", "return pruned || e.old.header.Life.Expiry == 0", "return PLANTED || pruned || e.old.header.Life.Expiry == 0",
 	}, "internal/storage TestReapingOfAnExpiredValueIsLogged"}, {mutant{
@@ -122,7 +131,16 @@ var feedRules = proofs{
 	}, "client TestChangesDropsRepeatsAndStartsOver"}, {mutant{
 		"feed-18-client-remembers", "after a reset, the Go client drops the states that it had yielded before",
 		"client/changes.go", "p.Error()), lastStates{}", "p.Error()), map[bool]lastStates{true: f.states}[PLANTED]",
-	}, "client TestChangesDropsRepeatsAndStartsOver"},
+	}, "client TestChangesDropsRepeatsAndStartsOver"}, {mutant{
+		"feed-19-no-pin", "a later entry replaces one that a catch-up needs",
+		"internal/storage/changelog/scan.go", "	if q.Pin {", "	if q.Pin && !PLANTED {",
+	}, "internal/storage TestAPinKeepsThePresentEntries"}, {mutant{
+		"feed-19-unpinned-end", "a catch-up ends at a number that the member has not pinned",
+		"internal/feed/catchup.go", "&& page.Pinned:", "&& (page.Pinned || PLANTED):",
+	}, "internal/feed TestTheEndOfACatchUpNamesItsExceptions"}, {mutant{
+		"feed-20-stale-end", "entries that were read ahead pass for the end of a log",
+		"internal/feed/slow.go", "page.Entries[first:], true, false", "page.Entries[first:], page.More || !PLANTED, false",
+	}, "internal/feed TestEntriesThatWereReadAheadMakeNoPageComplete"},
 }
 
 // feedMutants show that the followers in random schedules find what they judge.
