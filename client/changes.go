@@ -39,13 +39,22 @@ type ChangePage struct {
 	Cursor  string
 
 	// Reset says that a listing of all keys begins with this page. Build a new copy, and drop the old one at the first page
-	// without More.
+	// with CaughtUp.
 	Reset  bool
 	Reason string // of a Reset: why the cursor has ended; empty if there was no cursor
 
 	More     bool     // the next page follows at once
 	Complete bool     // the pages so far have every write that a majority of primaries held before this one was asked for
 	Missing  []string // members that have not answered
+
+	// CaughtUp says that the changes from before the call of Changes, or before the latest Reset, have come. It does not wait for
+	// members that are Missing or Moving. Every page without More has CaughtUp. On a busy bucket, a page may have both.
+	CaughtUp bool
+	Moving   bool // of a page with CaughtUp: members are changing, so some earlier changes may come later
+
+	// Dropped says that the bucket was dropped. The page has Reset and CaughtUp, no changes, and the Cursor that has ended.
+	// An error follows, unless the bucket has a feed again.
+	Dropped bool
 }
 
 // KeyChange is the state of a key that may have changed.
@@ -118,7 +127,9 @@ func (o Follow) check(bucket string) error {
 type follower struct {
 	b        *Bucket
 	opt      Follow // Cursor is that of the latest page
-	caughtUp bool   // the next request waits
+	waits    bool   // the next request waits
+	caughtUp bool   // a page had CaughtUp, and no start-over has followed
+	until    string // the token for the end of the catch-up; it costs the nodes disk, so it is empty once caughtUp is set
 	reason   string // why the last cursor has ended
 	states   lastStates
 }
@@ -126,17 +137,19 @@ type follower struct {
 // next makes one request. It may return neither a page nor an error. idle reports that the next request should not follow at once.
 func (f *follower) next(ctx context.Context) (page *ChangePage, idle bool, err error) {
 	var wait time.Duration
-	if f.caughtUp {
+	if f.waits {
 		wait = cmp.Or(f.opt.Wait, defaultWait)
 	}
-	f.caughtUp = false
+	f.waits = false
 	ctx, cancel := context.WithTimeout(ctx, wait+f.opt.Timeout+watchSlack)
 	defer cancel()
-	page, err = f.b.changePage(ctx, f.opt, wait)
+	page, until, err := f.request(ctx, wait)
 	switch p, refused := errors.AsType[*Problem](err); {
 	case refused && p.Status == http.StatusGone && f.opt.Cursor != "":
-		f.opt.Cursor, f.reason, f.states = "", cmp.Or(p.Detail, p.Error()), lastStates{}
-		return nil, true, nil
+		return f.startOver(p), true, nil
+	case refused && p.Status == http.StatusBadRequest && p.Parameter == "until" && f.until != "":
+		f.until = "" // a node of release 0.4 does not know the parameter
+		return nil, false, nil
 	case err != nil && wait > 0 && (ctx.Err() != nil || errors.Is(err, errLate)):
 		return nil, true, nil // the node hangs; a request that does not wait finds that out sooner
 	case err != nil:
@@ -146,16 +159,34 @@ func (f *follower) next(ctx context.Context) (page *ChangePage, idle bool, err e
 		page.Reset, page.Reason = true, f.reason
 	}
 	idle = wait > 0 && len(page.Changes) == 0 && !page.More
-	f.opt.Cursor, f.caughtUp = page.Cursor, !page.More
+	f.opt.Cursor, f.waits = page.Cursor, !page.More
+	if f.caughtUp || page.CaughtUp {
+		f.caughtUp, f.until = true, ""
+	} else if until != "" {
+		f.until = until
+	}
 	page.Changes = slices.DeleteFunc(page.Changes, f.states.repeats)
 	return page, idle, nil
 }
 
-// changePage reads the page behind opt.Cursor.
-func (b *Bucket) changePage(ctx context.Context, opt Follow, wait time.Duration) (*ChangePage, error) {
+// startOver forgets the cursor that p has ended. If the bucket was dropped, it returns the page that empties the caller's copy.
+func (f *follower) startOver(p *Problem) *ChangePage {
+	ended := f.opt.Cursor
+	f.opt.Cursor, f.reason, f.states = "", cmp.Or(p.Detail, p.Error()), lastStates{}
+	f.caughtUp, f.until = false, ""
+	if p.Cause != CauseDropped {
+		return nil
+	}
+	return &ChangePage{Cursor: ended, Reset: true, Reason: f.reason, CaughtUp: true, Dropped: true}
+}
+
+// request reads the page behind the cursor. It also returns the page's token for the end of the catch-up, which may be empty.
+func (f *follower) request(ctx context.Context, wait time.Duration) (page *ChangePage, until string, err error) {
+	b, opt := f.b, f.opt
 	q := url.Values{"limit": {strconv.Itoa(cmp.Or(opt.Limit, valuesPage))}}
 	set(q, "prefix", opt.Prefix)
 	set(q, "cursor", opt.Cursor)
+	set(q, "until", f.until)
 	if opt.NoValues {
 		set(q, "values", "false")
 	}
@@ -168,7 +199,7 @@ func (b *Bucket) changePage(ctx context.Context, opt Follow, wait time.Duration)
 		header: http.Header{"Accept": {"application/json"}},
 	})
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	var doc struct {
 		Changes  []KeyChange `json:"changes"`
@@ -176,14 +207,20 @@ func (b *Bucket) changePage(ctx context.Context, opt Follow, wait time.Duration)
 		More     bool        `json:"more"`
 		Complete bool        `json:"complete"`
 		Missing  []string    `json:"missing"`
+		Until    string      `json:"until"`
+		CaughtUp bool        `json:"caught_up"`
+		Moving   bool        `json:"moving"`
 	}
 	if err := json.Unmarshal(a.body, &doc); err != nil {
-		return nil, &finalError{fmt.Errorf("client: %s: reading a page of changes: %w", a.endpoint, err)}
+		return nil, "", &finalError{fmt.Errorf("client: %s: reading a page of changes: %w", a.endpoint, err)}
 	}
 	if doc.Cursor == "" {
-		return nil, &finalError{fmt.Errorf("client: %s: the answer has no cursor, so it is no page of changes", a.endpoint)}
+		return nil, "", &finalError{fmt.Errorf("client: %s: the answer has no cursor, so it is no page of changes", a.endpoint)}
 	}
-	return &ChangePage{Changes: doc.Changes, Cursor: doc.Cursor, More: doc.More, Complete: doc.Complete, Missing: doc.Missing}, nil
+	return &ChangePage{
+		Changes: doc.Changes, Cursor: doc.Cursor, More: doc.More, Complete: doc.Complete, Missing: doc.Missing,
+		CaughtUp: doc.CaughtUp || !doc.More, Moving: doc.Moving, // a node of release 0.4 sends no caught_up
+	}, doc.Until, nil
 }
 
 // lastStates remembers the last state of the latest keys. When recent is full, it replaces older.

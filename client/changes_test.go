@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -174,5 +175,85 @@ func TestChangesRemembersOnlyTheLatestKeys(t *testing.T) {
 	got := []bool{repeats(0, "1"), repeats(old, "1"), repeats(old+1, "2"), repeats(old+1, "1"), repeats(-1, ""), repeats(-1, "")}
 	if want := []bool{false, true, false, false, false, false}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
+	}
+}
+
+// exchanges follows a node that gives these answers, each a status and a body. It returns a line for each request, page and error.
+func exchanges(t *testing.T, cursor string, answers ...string) (lines []string) {
+	c := scripted(t, Options{Tries: 1}, []string{"a"}, func(r *http.Request) (*http.Response, error) {
+		lines = append(lines, "?"+r.URL.Query().Get("cursor")+","+r.URL.Query().Get("until"))
+		status, _ := strconv.Atoi(answers[0][:3])
+		body := answers[0][4:]
+		answers = answers[1:]
+		return reply(status, body, "Content-Type", "application/json"), nil
+	})
+	for page, err := range c.Bucket("b").Changes(t.Context(), Follow{Cursor: cursor}) {
+		if p, ok := errors.AsType[*Problem](err); ok {
+			lines = append(lines, fmt.Sprint(p.Status))
+			continue
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		var words []string
+		for word, is := range map[string]bool{
+			"reset(" + page.Reason + ")": page.Reset, "more": page.More, "caught-up": page.CaughtUp, "complete": page.Complete,
+			"moving": page.Moving, "dropped": page.Dropped,
+		} {
+			if is {
+				words = append(words, word)
+			}
+		}
+		slices.Sort(words)
+		lines = append(lines, page.Cursor+":"+strings.Join(words, ","))
+	}
+	return lines
+}
+
+func TestChangesEndsItsCatchUpAndEmptiesADroppedBucket(t *testing.T) {
+	more := func(cursor, until string) string {
+		return fmt.Sprintf(`200 {"cursor":%q,"more":true,"until":%q}`, cursor, until)
+	}
+	const (
+		noFeed, noUntil = `409 {}`, `400 {"parameter":"until"}`
+		ended, dropped  = `410 {"detail":"old"}`, `410 {"detail":"gone","cause":"dropped"}`
+	)
+	for name, c := range map[string]struct {
+		answers []string
+		want    string
+	}{
+		"only the first catch-up sends the latest token": {
+			[]string{more("B", "1"), more("C", "2"), `200 {"cursor":"D","more":true,"caught_up":true,"moving":true}`, more("E", "3"), noFeed},
+			"?A, B:more ?B,1 C:more ?C,2 D:caught-up,more,moving ?D, E:more ?E, 409",
+		},
+		"the token outlasts a failure and a page of an older node": {
+			[]string{more("B", "1"), `503 {}`, `200 {"cursor":"C","more":true}`, `200 {"cursor":"D"}`, noFeed},
+			"?A, B:more ?B,1 503 ?B,1 C:more ?C,1 D:caught-up ?D, 409",
+		},
+		"an older node refuses the token": {
+			[]string{more("B", "1"), noUntil, more("C", "2"), noUntil, noUntil},
+			"?A, B:more ?B,1 ?B, C:more ?C,2 ?C, 400",
+		},
+		"a start-over drops the token": {
+			[]string{more("B", "1"), ended, noFeed},
+			"?A, B:more ?B,1 ?, 409",
+		},
+		"a reset begins another catch-up": {
+			[]string{`200 {"cursor":"B"}`, ended, more("C", "1"), noFeed},
+			"?A, B:caught-up ?B, ?, C:more,reset(old) ?C,1 409",
+		},
+		"a drop empties the copy": {
+			[]string{dropped, noFeed},
+			"?A, A:caught-up,dropped,reset(gone) ?, 409",
+		},
+		"the feed is back after a drop": {
+			[]string{more("B", "1"), dropped, more("C", "2"), noFeed},
+			"?A, B:more ?B,1 B:caught-up,dropped,reset(gone) ?, C:more,reset(gone) ?C,2 409",
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			if got := strings.Join(exchanges(t, "A", c.answers...), " "); got != c.want {
+				t.Errorf("%s:\n got %s\nwant %s", name, got, c.want)
+			}
+		})
 	}
 }

@@ -37,6 +37,7 @@ const (
 	CauseNoCredentials = "no-credentials" // 401: the request had no credentials
 	CauseNotPrimary    = "not-primary"    // 409 of a repair: the node is no primary of the partition
 	CauseNoAnswer      = "no-answer"      // 502: the member that the request names did not answer in time
+	CauseDropped       = "dropped"        // 410 of a feed: the bucket was dropped, and has no feed now
 )
 
 // Problem is a refusal or failure that a node reported (RFC 9457).
