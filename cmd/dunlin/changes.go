@@ -20,7 +20,7 @@ type changesCmd struct {
 	Prefix     string        `placeholder:"TEXT" help:"Only keys that begin with this."`
 	CursorFile string        `placeholder:"FILE" help:"Go on from the cursor in this file, and update it after each page is printed."`
 	Now        bool          `help:"Skip the keys that exist already, unless there is a cursor to go on from."`
-	Once       bool          `help:"End when all changes so far are printed."`
+	Once       bool          `help:"End when the changes from before the start are printed."`
 	NoValues   bool          `help:"Leave out the values."`
 	Timeout    time.Duration `default:"30s" placeholder:"DURATION" help:"Time limit for each page of changes, at most 60s."`
 }
@@ -31,7 +31,7 @@ func (changesCmd) Help() string {
 and states may be skipped or repeated.
 
 A line with "reset" says that all keys follow: there was no cursor, or it has ended. Build a new copy then, and drop
-the old one at the next line with "caught_up".`
+the old one at the next line with "caught_up". After a drop of the bucket, no keys come between these two lines.`
 }
 
 // Run prints the changes of a bucket until it is interrupted or, with --once, has caught up.
@@ -74,7 +74,7 @@ func (c *changesCmd) Run(ctx context.Context, s *streams) error {
 		if err := file.keep(page.Cursor, s.out); err != nil {
 			return err
 		}
-		if c.Once && !page.More {
+		if c.Once && page.CaughtUp && !page.Dropped {
 			if opt.Cursor != client.CursorNow { // that page is never complete, because it skips all earlier changes
 				warnIncomplete(s.err, page)
 			}
@@ -95,8 +95,14 @@ func (c *changesCmd) explain(err error) error {
 	return fmt.Errorf("%s: %w", c.Bucket, plain(err))
 }
 
+// caughtUpFully reports whether the catch-up that ends with this page has missed nothing. A page with More is never Complete,
+// because newer changes follow it.
+func caughtUpFully(last *client.ChangePage) bool {
+	return last.Complete || last.More && len(last.Missing) == 0 && !last.Moving
+}
+
 func warnIncomplete(w io.Writer, last *client.ChangePage) {
-	if last.Complete {
+	if caughtUpFully(last) {
 		return
 	}
 	why := "the members are changing"
@@ -123,19 +129,19 @@ func (p *changePrinter) print(page *client.ChangePage) error {
 			Reason string `json:"reason,omitempty"`
 		}{true, page.Reason})
 	}
-	if page.Reason != "" {
+	if page.Reason != "" && !page.Dropped {
 		fmt.Fprintf(p.err, "dunlin: all keys are listed again: %s\n", oneLine(page.Reason))
 	}
 	for _, c := range page.Changes {
 		lines = append(lines, p.lineOf(c))
 	}
-	if !page.More && !p.caughtUp {
+	if page.CaughtUp && !p.caughtUp {
 		p.caughtUp = true
 		lines = append(lines, struct {
 			CaughtUp bool     `json:"caught_up"`
 			Complete bool     `json:"complete"`
 			Missing  []string `json:"missing,omitempty"`
-		}{true, page.Complete, page.Missing})
+		}{true, caughtUpFully(page), page.Missing})
 	}
 	w := bufio.NewWriter(p.out)
 	encoder := json.NewEncoder(w)

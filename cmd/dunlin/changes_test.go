@@ -9,27 +9,38 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
 // feedPages are the answers of a node, by cursor. The cursor "old" has ended, "off" finds no feed, and any other is refused.
+// The cursors "dropped" and "back" belong to a dropped bucket. After "back", the bucket has a feed again.
 var feedPages = map[string]string{
 	"":    `{"changes":[{"key":"a","value":"","etag":"1"},{"key":"/w==","key_encoding":"base64","value":"x"}],"cursor":"A","more":true}`,
 	"A":   `{"changes":[{"key":"b","deleted":true}],"cursor":"B","complete":true}`,
 	"B":   `{"changes":[],"cursor":"C","missing":["n3"]}`,
 	"now": `{"changes":[],"cursor":"B"}`,
 	"S":   `{"changes":[{"key":"s","siblings":[{"dot":"1","expires":"2030-01-01T00:00:00Z"},{"dot":"2","deleted":true}]}],"cursor":"B"}`,
+
+	"busy":   `{"changes":[],"cursor":"B","more":true,"caught_up":true}`,
+	"silent": `{"changes":[],"cursor":"B","more":true,"caught_up":true,"missing":["n2"]}`,
+	"moving": `{"changes":[],"cursor":"B","more":true,"caught_up":true,"moving":true}`,
 }
 
 // runChanges runs dunlin changes --once against feedPages, and returns its exit code and stderr.
 func runChanges(t *testing.T, out io.Writer, file string, args ...string) (code int, stderr string) {
+	var dropped atomic.Bool
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Dunlin-Node", "n1")
 		w.Header().Set("Content-Type", "application/json")
 		switch cursor := r.URL.Query().Get("cursor"); {
 		case cursor == "old":
 			problem(w, http.StatusGone, "too old")
-		case cursor == "off":
+		case cursor == "dropped" || cursor == "back":
+			dropped.Store(cursor == "dropped")
+			w.WriteHeader(http.StatusGone)
+			fmt.Fprint(w, `{"type":"urn:dunlin:problem:start-over","detail":"gone","cause":"dropped"}`)
+		case cursor == "off" || dropped.Load():
 			w.WriteHeader(http.StatusConflict)
 			fmt.Fprint(w, `{"type":"urn:dunlin:problem:no-feed","detail":"no log"}`)
 		case feedPages[cursor] == "":
@@ -51,6 +62,8 @@ func TestChangesGoesOnFromItsCursorFile(t *testing.T) {
 			`{"key":"/w==","key_encoding":"base64","value":"x","encoding":"utf-8"}` + "\n"
 		caughtUp = `{"caught_up":true,"complete":true}` + "\n"
 		rest     = `{"key":"b","deleted":true}` + "\n" + caughtUp
+		unsure   = `{"caught_up":true,"complete":false}` + "\n"
+		gone     = `{"reset":true,"reason":"gone"}` + "\n"
 	)
 	for _, c := range []struct {
 		before, flag, out, err, after string
@@ -63,6 +76,11 @@ func TestChangesGoesOnFromItsCursorFile(t *testing.T) {
 		{before: "\xff\xfeA\x00\r\x00\n\x00", out: rest, after: "B\n"},
 		{before: "old\n", out: `{"reset":true,"reason":"too old"}` + "\n" + listing + rest, err: "listed again: too old", after: "B\n"},
 		{before: "B\n", out: `{"caught_up":true,"complete":false,"missing":["n3"]}` + "\n", err: "n3 did not answer", after: "C\n"},
+		{before: "busy", out: caughtUp, after: "B\n"},
+		{before: "silent", out: `{"caught_up":true,"complete":false,"missing":["n2"]}` + "\n", err: "n2 did not answer", after: "B\n"},
+		{before: "moving", out: unsure, err: "the members are changing", after: "B\n"},
+		{before: "dropped\n", out: gone + unsure, err: "has no feed, or was dropped", after: "dropped\n", code: 1},
+		{before: "back\n", out: gone + unsure + gone + listing + rest, err: "listed again: gone", after: "B\n"},
 		{before: "cut\n", err: "the cursor is damaged; name another file", after: "cut\n", code: 1},
 		{before: "off\n", err: "run: dunlin bucket set shop changes=48h", after: "off\n", code: 1},
 		{before: "my notes\n", err: "holds no cursor", after: "my notes\n", code: 1},
@@ -75,7 +93,7 @@ func TestChangesGoesOnFromItsCursorFile(t *testing.T) {
 		code, stderr := runChanges(t, &out, file, strings.Fields(c.flag)...)
 		after, _ := os.ReadFile(file)
 		if code != c.code || out.String() != c.out || string(after) != c.after ||
-			!strings.Contains(stderr, c.err) || c.err == "" && stderr != "" {
+			!strings.Contains(stderr, c.err) || c.err == "" && stderr != "" || strings.Count(stderr, "\n") > 1 {
 			t.Errorf("from %q: exit code %d, cursor %q, stderr %q, stdout:\n%s", c.before, code, after, stderr, &out)
 		}
 	}
