@@ -131,9 +131,15 @@ class Bucket:
         query = _ranges.bounds(prefix, after, before) | {"reverse": reverse, "limit": page_size, "values": True}
         return _ranges.Listing(self._keys, query, lambda doc: entry_of(key_in(doc), doc), limit)
 
-    async def delete_range(self, *, prefix: Key, after: Key = "", before: Key = "") -> int:
-        """Deletes the keys of a range one by one, and returns their number. After any error, some may be gone: call it again."""
-        return await _ranges.delete_range(self._keys, prefix, after, before)
+    async def delete_range(
+        self, *, prefix: Key, after: Key = "", before: Key = "", on_incomplete: Callable[[list[str]], object] | None = None,
+    ) -> int:
+        """Deletes the keys of a range one by one, and returns their number. After any error, some may be gone: call it again.
+
+        Keys may stay if members did not answer or still held hints. delete_range then calls on_incomplete once with the sorted names
+        of these members, before it returns. Without on_incomplete, it logs a warning. In both cases, repeat the call later.
+        """
+        return await _ranges.delete_range(self._keys, prefix, after, before, on_incomplete)
 
     def watch(self, key: Key) -> AsyncGenerator[Entry | None, None]:
         """Yields the key's state, and then each new one: None while it has no value. A state that lasts only briefly may be skipped.
@@ -144,6 +150,7 @@ class Bucket:
         """Follows a bucket that has the property changes. Without a cursor, all keys come first; "now" skips them.
 
         When the cursor has ended, all keys come again: see Page.reset. It logs and outlasts failures that may pass.
+        After a drop of the bucket, an empty reset comes before the error: see Page.dropped.
         """
         return _follow.changes(self._keys, cursor, prefix, page_size)
 

@@ -37,16 +37,25 @@ async def changes(keys: Keys, cursor: str | None, prefix: Key, page_size: int) -
     etags = collections.OrderedDict[str, str | None]()  # of the latest events: several replicas report each write
     wait = 0.0  # the first page shows at once that the follower is up to date
     reason = None
+    until, caught_up = None, False  # the token for the end of a catch-up costs the nodes disk, so only the first catch-up sends it
     while True:
         began = keys.io.now()
         request = keys.request("GET", "/changes/" + escape(keys.bucket), {}, wait=wait)
         request.session = None
-        request.query = {"cursor": cursor, "prefix": bytes_of(prefix) or None, "limit": page_size, "timeout": request.query["timeout"]}
+        request.query = {
+            "cursor": cursor, "until": until, "prefix": bytes_of(prefix) or None, "limit": page_size, "timeout": request.query["timeout"],
+        }
         try:
             call, answer = await keys.send(request)
         except DunlinError as error:
+            if until and error.status == 400 and error.problem.get("parameter") == "until":
+                until = None  # a node of release 0.4 does not know the parameter
+                continue
             if error.type == "start-over" and cursor:
-                cursor, reason = None, error.problem.get("detail")
+                reason = error.problem.get("detail")
+                if error.problem.get("cause") == "dropped":
+                    yield Page([], cursor, more=False, complete=False, missing=[], reset=True, reason=reason, dropped=True)
+                cursor, until, caught_up = None, None, False
                 etags.clear()
             elif isinstance(error, Unavailable):
                 log.warning("cannot follow %s: %s; trying again", keys.bucket, error)
@@ -62,8 +71,13 @@ async def changes(keys: Keys, cursor: str | None, prefix: Key, page_size: int) -
                 changes.append(change)
             remember(etags, change.key, etag, 10_000)
         more = doc.get("more", False)
-        yield Page(changes, doc["cursor"], more, doc.get("complete", False), doc.get("missing", []), not cursor, reason)
-        cursor, reason = doc["cursor"], None
+        page = Page(
+            changes, doc["cursor"], more, doc.get("complete", False), doc.get("missing", []), not cursor, reason,
+            caught_up=doc.get("caught_up", False), moving=doc.get("moving", False),
+        )
+        yield page
+        cursor, reason, caught_up = page.cursor, None, caught_up or page.caught_up
+        until = None if caught_up else doc.get("until") or until
         if wait and not more and not doc["changes"]:
             await keys.io.sleep(began + 1 - keys.io.now())
         wait = 0 if more else WAIT

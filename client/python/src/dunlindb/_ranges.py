@@ -1,6 +1,8 @@
 """Listings and deletes of a range of keys."""
 
 import collections
+import inspect
+import logging
 import math
 import operator
 from collections.abc import AsyncIterator, Callable
@@ -11,6 +13,8 @@ from ._errors import DunlinError
 from ._keys import Keys, escape
 from ._runtime import T
 from ._values import Key, bytes_of, key_in
+
+log = logging.getLogger("dunlindb")
 
 
 def bounds(prefix: Key, after: Key, before: Key) -> dict[str, Any]:
@@ -57,16 +61,29 @@ class Listing(AsyncIterator[T]):
         query[bound], self._left = behind, self._left - len(page["keys"]) if behind else 0
 
 
-async def delete_range(keys: Keys, prefix: Key, after: Key, before: Key) -> int:
+async def delete_range(keys: Keys, prefix: Key, after: Key, before: Key, on_incomplete: Callable[[list[str]], object] | None) -> int:
     if not prefix:
         raise ValueError("the prefix is empty, so nothing was deleted")
+    if on_incomplete is not None and not callable(on_incomplete):
+        raise TypeError("on_incomplete is no function, so nothing was deleted")
     deleted, query = 0, bounds(prefix, after, before) | {"w": keys.w}
+    incomplete, missing = False, set[str]()
     while True:
         request = keys.request("DELETE", "/kv/" + escape(keys.bucket), query, writes=True)
         request.work = max(request.work, 4 * NODE_TIMEOUT)
         call, answer = await keys.send(request)
         doc = call.parse(answer.body)
         deleted += doc["deleted"]
+        incomplete |= doc.get("incomplete", False)
+        missing.update(doc.get("missing", []))
         if not doc.get("next"):
-            return deleted
+            break
         query["after"] = bytes_of(key_in(doc, "next"))
+    if not incomplete:
+        return deleted
+    if on_incomplete is None:
+        names = ", ".join(sorted(missing)) or "some members"
+        log.warning("keys may stay in a range of %s, because %s did not answer or still held hints; repeat the call", keys.bucket, names)
+    elif inspect.isawaitable(result := on_incomplete(sorted(missing))):
+        await result
+    return deleted

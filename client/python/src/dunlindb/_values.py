@@ -123,11 +123,18 @@ class Page(Plain):
 
     changes: list[Change]
     cursor: str
-    more: bool  # the next page comes at once. The first page without it ends the listing
+    more: bool  # the next page comes at once
     complete: bool  # the follower has every write that a majority held before this page
     missing: list[str]  # members that did not answer
-    reset: bool  # a listing of all keys begins: build a new copy, and drop the old one at the first page without more
+    reset: bool  # a listing of all keys begins: build a new copy, and drop the old one at the first page with caught_up
     reason: str | None  # of a reset: why the cursor has ended
+    caught_up: bool = False  # the changes from before the call, or before the latest reset, have come. Always true without more
+    moving: bool = False  # with caught_up: members are changing, so some earlier changes may come later
+    dropped: bool = False  # the bucket was dropped. The page has reset and caught_up, no changes, and the cursor that has ended
+
+    def __post_init__(self) -> None:
+        if not self.more:  # the nodes and programs of release 0.4 give no caught_up
+            object.__setattr__(self, "caught_up", True)
 
 
 def seconds(duration: Duration) -> float:
