@@ -5,6 +5,7 @@
  * @property {string} [type] such as urn:dunlin:problem:quorum-unavailable
  * @property {string} [title]
  * @property {string} [detail]
+ * @property {string} [cause] distinguishes problems of one type, such as dropped for start-over
  * @property {string} [parameter] the parameter at fault
  * @property {boolean} [retryable]
  * @property {'none' | 'indeterminate'} [outcome] of the one attempt that the node has seen

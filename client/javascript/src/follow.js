@@ -23,14 +23,17 @@ const MOST_ETAGS = 10000;
  */
 
 /**
- * @typedef {object} Page
+ * @typedef {object} Page The client always sets caughtUp, moving and dropped. A program that builds a page may leave them out.
  * @property {Event[]} changes
  * @property {string} cursor keep it after you have applied the changes, even if there are none
- * @property {boolean} reset a listing of all keys begins. Build a new copy, and drop the old one at the first page without more
+ * @property {boolean} reset a listing of all keys begins. Build a new copy, and drop the old one at the first page with caughtUp
  * @property {string} [reason] of a reset: why the cursor has ended
  * @property {boolean} more the next page follows at once
  * @property {boolean} complete you now have every write that a majority of its replicas held before this page
  * @property {string[]} missing the members that have not answered
+ * @property {boolean} [caughtUp] the changes from before the call, or before the latest reset, have come. Always true without more
+ * @property {boolean} [moving] with caughtUp: members are changing, so some earlier changes may come later
+ * @property {boolean} [dropped] the bucket was dropped. The page has reset and caughtUp, no changes, and the cursor that has ended
  */
 
 /**
@@ -88,15 +91,25 @@ export async function* followBucket(caller, bucket, options) {
   const { prefix, pageSize = PAGE } = options;
   let { cursor } = options;
   let reason;
+  /** @type {string | undefined} the token for the end of a catch-up. It costs the nodes disk, so only the first catch-up sends it */
+  let until;
+  let catchingUp = true;
   for (let waits = false; ;) {
     const began = now();
-    const request = { method: 'GET', path: `/changes/${bucket}`, query: { cursor: cursor || undefined, prefix, limit: pageSize } };
+    const request = { method: 'GET', path: `/changes/${bucket}`, query: { cursor: cursor || undefined, until, prefix, limit: pageSize } };
     let answer;
     try {
       answer = await outlast((wait) => caller.send({ ...request, wait: waits ? wait : 0 }, options), options);
     } catch (error) {
-      if (!cursor || !hasType(problemOf(error), 'start-over')) throw error;
-      [cursor, reason, waits] = [undefined, problemOf(error)?.detail, false];
+      const problem = problemOf(error);
+      if (until && problem?.status === 400 && problem.parameter === 'until') {
+        until = undefined; // a node of release 0.4 does not know the parameter
+        continue;
+      }
+      if (!cursor || !hasType(problem, 'start-over')) throw error;
+      reason = problem?.detail;
+      if (problem?.cause === 'dropped') yield droppedPage(cursor, reason);
+      [cursor, until, catchingUp, waits] = [undefined, undefined, true, false];
       etags.clear();
       await sleep(began + PACE - now(), options.signal);
       continue;
@@ -104,11 +117,26 @@ export async function* followBucket(caller, bucket, options) {
     const { json, node } = answer;
     if (!Array.isArray(json?.changes) || !json.cursor) throw new DunlinError(`${node.url}: the answer is no page of changes`);
     const changes = json.changes.flatMap((/** @type {any} */ doc) => newsOf(doc, etags, node.url));
-    const { more = false, complete = false, missing = [] } = json;
-    yield { changes, cursor: json.cursor, reset: !cursor, reason, more, complete, missing };
+    const { more = false, complete = false, missing = [], moving = false } = json;
+    const caughtUp = json.caught_up || !more; // a node of release 0.4 sends no caught_up
+    yield { changes, cursor: json.cursor, reset: !cursor, reason, more, complete, missing, caughtUp, moving, dropped: false };
     if (waits && !more && json.changes.length === 0) await sleep(began + PACE - now(), options.signal);
     [cursor, reason, waits] = [json.cursor, undefined, !more];
+    if (caughtUp) catchingUp = false;
+    until = catchingUp ? json.until || until : undefined;
   }
+}
+
+/**
+ * The page that empties a follower's copy of a dropped bucket.
+ * @param {string} cursor
+ * @param {string | undefined} reason
+ * @returns {Page}
+ */
+function droppedPage(cursor, reason) {
+  return {
+    changes: [], cursor, reset: true, reason, more: false, complete: false, missing: [], caughtUp: true, moving: false, dropped: true,
+  };
 }
 
 /**

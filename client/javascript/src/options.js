@@ -39,6 +39,11 @@
  * @property {Key} [before] only keys that sort before this
  */
 
+/**
+ * @typedef {object} Incomplete Keys may outlast a range delete if members did not answer or still held hints.
+ * @property {(missing: string[]) => unknown} [onIncomplete] is then called once with their sorted names, in place of console.warn
+ */
+
 /** @typedef {{contentType?: string, contentEncoding?: string}} Content */
 /** @typedef {CallOptions & Quorum} ReadOptions */
 /** @typedef {ReadOptions & Storing & Repeating} WriteOptions */

@@ -48,17 +48,36 @@ function entryOf(doc) {
 /**
  * @param {import('./caller.js').Caller} caller
  * @param {string} bucket
- * @param {import('./options.js').RangeOptions} options
+ * @param {import('./options.js').RangeOptions & import('./options.js').Incomplete} options
+ * @returns {Promise<number>}
  */
 export async function deleteRange(caller, bucket, options) {
+  const onIncomplete = options.onIncomplete ?? ((missing) => warnIncomplete(bucket, missing));
+  if (typeof onIncomplete !== 'function') throw new TypeError('onIncomplete is no function');
   const rest = countdown(options);
   const query = queryOf(options);
   options.session?.hearAll(); // the answer does not name the deletes
-  for (let deleted = 0; ;) {
+  /** @type {Set<string>} */
+  const missing = new Set();
+  for (let deleted = 0, incomplete = false; ;) {
     const request = { method: 'DELETE', path: `/kv/${bucket}`, query, writes: true, unsure: deleted > 0, work: DELETE_WORK };
     const { json } = await caller.send(request, rest());
     deleted += json.deleted;
-    if (!json.next) return deleted;
+    if (json.incomplete) incomplete = true;
+    for (const name of json.missing ?? []) missing.add(name);
+    if (!json.next) {
+      if (incomplete) await onIncomplete([...missing].sort());
+      return deleted;
+    }
     query.after = fromJSON(json.next, json.next_encoding);
   }
+}
+
+/**
+ * @param {string} bucket
+ * @param {string[]} missing
+ */
+function warnIncomplete(bucket, missing) {
+  const names = missing.join(', ') || 'some members';
+  console.warn(`dunlindb: keys may stay in a range of ${bucket}, because ${names} did not answer or still held hints; repeat the call`);
 }

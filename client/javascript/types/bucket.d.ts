@@ -5,6 +5,7 @@
 /** @typedef {import('./options.js').ReadOptions} ReadOptions */
 /** @typedef {import('./options.js').WriteOptions} WriteOptions */
 /** @typedef {import('./options.js').RangeOptions} RangeOptions */
+/** @typedef {import('./options.js').Incomplete} Incomplete */
 /** @typedef {import('./follow.js').FollowOptions} FollowOptions */
 /** The keys of one bucket. Dunlin.bucket returns it. */
 export class Bucket {
@@ -132,9 +133,10 @@ export class Bucket {
     entries(options?: import("./options.js").RangeOptions | undefined): AsyncGenerator<Entry, void>;
     /**
      * Deletes the keys of a range one by one, and returns their number. After an error, some may be gone, and the same call deletes the rest.
-     * @param {ReadOptions & import('./options.js').Range & {prefix: Key, w?: import('./options.js').Replicas}} options
+     * Keys may also stay after a success: see onIncomplete. Repeat the call later then.
+     * @param {ReadOptions & import('./options.js').Range & Incomplete & {prefix: Key, w?: import('./options.js').Replicas}} options
      */
-    deleteRange(options: ReadOptions & import('./options.js').Range & {
+    deleteRange(options: ReadOptions & import('./options.js').Range & Incomplete & {
         prefix: Key;
         w?: import('./options.js').Replicas;
     }): Promise<number>;
@@ -147,6 +149,7 @@ export class Bucket {
     /**
      * Yields pages of the keys that change. The bucket needs the property changes. Without a cursor, all keys come first; the
      * cursor 'now' skips them. If the cursor has ended, all keys come again: see the page's reset.
+     * After a drop of the bucket, an empty reset comes before the error: see the page's dropped.
      * @param {FollowOptions & {cursor?: string, prefix?: Key, pageSize?: number}} [options]
      */
     changes(options?: (import("./follow.js").FollowOptions & {
@@ -207,4 +210,5 @@ export type Written = import('./keys.js').Written;
 export type ReadOptions = import('./options.js').ReadOptions;
 export type WriteOptions = import('./options.js').WriteOptions;
 export type RangeOptions = import('./options.js').RangeOptions;
+export type Incomplete = import('./options.js').Incomplete;
 export type FollowOptions = import('./follow.js').FollowOptions;

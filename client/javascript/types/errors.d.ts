@@ -10,6 +10,7 @@ export function errorOf(problem: Problem, url: string): DunlinError;
  * @property {string} [type] such as urn:dunlin:problem:quorum-unavailable
  * @property {string} [title]
  * @property {string} [detail]
+ * @property {string} [cause] distinguishes problems of one type, such as dropped for start-over
  * @property {string} [parameter] the parameter at fault
  * @property {boolean} [retryable]
  * @property {'none' | 'indeterminate'} [outcome] of the one attempt that the node has seen
@@ -74,6 +75,10 @@ export type Problem = {
     type?: string | undefined;
     title?: string | undefined;
     detail?: string | undefined;
+    /**
+     * distinguishes problems of one type, such as dropped for start-over
+     */
+    cause?: string | undefined;
     /**
      * the parameter at fault
      */

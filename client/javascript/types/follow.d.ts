@@ -39,6 +39,9 @@ export type Event = {
      */
     error?: DunlinError | undefined;
 };
+/**
+ * The client always sets caughtUp, moving and dropped. A program that builds a page may leave them out.
+ */
 export type Page = {
     changes: Event[];
     /**
@@ -46,7 +49,7 @@ export type Page = {
      */
     cursor: string;
     /**
-     * a listing of all keys begins. Build a new copy, and drop the old one at the first page without more
+     * a listing of all keys begins. Build a new copy, and drop the old one at the first page with caughtUp
      */
     reset: boolean;
     /**
@@ -65,6 +68,18 @@ export type Page = {
      * the members that have not answered
      */
     missing: string[];
+    /**
+     * the changes from before the call, or before the latest reset, have come. Always true without more
+     */
+    caughtUp?: boolean | undefined;
+    /**
+     * with caughtUp: members are changing, so some earlier changes may come later
+     */
+    moving?: boolean | undefined;
+    /**
+     * the bucket was dropped. The page has reset and caughtUp, no changes, and the cursor that has ended
+     */
+    dropped?: boolean | undefined;
 };
 import { Entry } from "./values.js";
 import { Unavailable } from "./errors.js";

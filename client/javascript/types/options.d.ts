@@ -67,6 +67,10 @@ export function checkBucket(name: string): void;
  * @property {Key} [after] only keys that sort after this
  * @property {Key} [before] only keys that sort before this
  */
+/**
+ * @typedef {object} Incomplete Keys may outlast a range delete if members did not answer or still held hints.
+ * @property {(missing: string[]) => unknown} [onIncomplete] is then called once with their sorted names, in place of console.warn
+ */
 /** @typedef {{contentType?: string, contentEncoding?: string}} Content */
 /** @typedef {CallOptions & Quorum} ReadOptions */
 /** @typedef {ReadOptions & Storing & Repeating} WriteOptions */
@@ -159,6 +163,15 @@ export type Range = {
      * only keys that sort before this
      */
     before?: import("./values.js").Key | undefined;
+};
+/**
+ * Keys may outlast a range delete if members did not answer or still held hints.
+ */
+export type Incomplete = {
+    /**
+     * is then called once with their sorted names, in place of console.warn
+     */
+    onIncomplete?: ((missing: string[]) => unknown) | undefined;
 };
 export type Content = {
     contentType?: string;

@@ -9,6 +9,7 @@ export function listRange(caller: import('./caller.js').Caller, bucket: string, 
 /**
  * @param {import('./caller.js').Caller} caller
  * @param {string} bucket
- * @param {import('./options.js').RangeOptions} options
+ * @param {import('./options.js').RangeOptions & import('./options.js').Incomplete} options
+ * @returns {Promise<number>}
  */
-export function deleteRange(caller: import('./caller.js').Caller, bucket: string, options: import('./options.js').RangeOptions): Promise<number>;
+export function deleteRange(caller: import('./caller.js').Caller, bucket: string, options: import('./options.js').RangeOptions & import('./options.js').Incomplete): Promise<number>;
