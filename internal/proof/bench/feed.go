@@ -239,9 +239,9 @@ func (b *feedBench) delays(ctx context.Context, round int) error {
 	return err
 }
 
-// idleness runs an open loop without followers, and beside those of another bucket. Each has its own prefix, so they share no work.
+// idleness runs an open loop on a bucket without followers, and then with them. Each has its own prefix, so they share no work.
 func (b *feedBench) idleness(ctx context.Context, round int) error {
-	if err := b.run(ctx, round, loadNoFollowers, b.spec(), b.dialer("bench")); err != nil {
+	if err := b.run(ctx, round, loadNoFollowers, b.spec(), b.dialer("large")); err != nil {
 		return err
 	}
 	var followers sync.WaitGroup
@@ -249,14 +249,14 @@ func (b *feedBench) idleness(ctx context.Context, round int) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	for i := range idleFollowers {
-		lines, err := b.stream(ctx, "idle", fmt.Sprint("nothing", i))
+		lines, err := b.stream(ctx, "large", fmt.Sprint("nothing", i))
 		if err != nil {
 			return err
 		}
 		followers.Go(func() { cancel(awaitLine(lines, "a change")) })
 		time.Sleep(5 * time.Millisecond) // an idle follower scans every 5 s, and these scans should be spread
 	}
-	return b.run(ctx, round, loadFollowers, b.spec(), b.dialer("bench"))
+	return b.run(ctx, round, loadFollowers, b.spec(), b.dialer("large"))
 }
 
 func (c *feedCosts) markdown() string {
@@ -284,7 +284,7 @@ func (c *feedCosts) markdown() string {
 			spread(c.Runs.values(load, func(m measurement) float64 { return m.Lat.P50 / 1e3 })),
 			spread(c.Runs.values(load, func(m measurement) float64 { return m.Lat.P99 / 1e3 })), failed)
 	}
-	fmt.Fprintf(&out, "\nOne operation of catching up reads %d changed keys. There are %d idle followers. "+
+	fmt.Fprintf(&out, "\nOne operation of catching up reads %d changed keys. There are %d idle followers of the bucket that is written. "+
 		"From an acknowledgement to its event, %d writes took %s ms in the median, and %s ms at most.\n",
 		missedChanges, idleFollowers, len(c.Delays), number(median(c.Delays)), number(slices.Max(c.Delays)))
 	return out.String()
