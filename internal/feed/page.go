@@ -146,19 +146,16 @@ func (r *pager) list(ctx context.Context) error {
 
 // follow scans the logs, reads the keys that they name, and moves the positions past these keys (rules 4 and 5).
 func (r *pager) follow(ctx context.Context) error {
-	scans, err := r.scanAll(ctx, false)
+	scans, err := r.scanSettled(ctx)
 	if err != nil {
 		return err
 	}
 	keys := chooseKeys(scans, r.Limit)
 	r.page.Events, err = r.readKeys(ctx, keys)
 	if wait := r.expiryLag(scans); err == nil && wait > 0 {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err = sleep(ctx, wait); err == nil {
+			r.page.Events, err = r.readKeys(ctx, keys)
 		}
-		r.page.Events, err = r.readKeys(ctx, keys)
 	}
 	if err != nil {
 		return err

@@ -269,7 +269,7 @@ func TestAFollowerStaysInItsRegion(t *testing.T) {
 		l.Strong = []string{"b"}
 		w.setEpochs(nil, l)
 		f, w.reads = w.caughtUp(), nil
-		w.write("a", 3, 0, 1, 2)
+		w.write("a", 3, 0, 1, 2, 3, 4, 5)
 		f.node = 3
 		if f.next(); w.members[4].scans != 3 || !w.members[4].lastScan.AllRegions || w.reads[0].R.Count != 4 {
 			t.Errorf("in a strong bucket: %d far scans, and the read %+v", w.members[4].scans, w.reads[0].ReadOptions)
@@ -411,5 +411,23 @@ func TestANodeWithASlowClockReportsAnExpiry(t *testing.T) {
 		w.members[1].log = append(w.members[1].log, logged{"a", time.Now()})
 		f.next()
 		f.want("")
+	})
+}
+
+func TestAPageWaitsBrieflyForTheOtherPrimaries(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		f := w.caughtUp()
+		w.write("a", 1, 0, 1)
+		time.AfterFunc(settleWithin/3, func() { w.write("a", 1, 2) })
+		first := f.next()
+		time.Sleep(time.Second)
+		if second := f.next(); len(first.Events) != 1 || len(second.Events) > 0 {
+			t.Errorf("%+v, then %+v", first, second)
+		}
+		w.write("b", 1, 0, 1)
+		began := time.Now()
+		if p := f.next(); len(p.Events) != 1 || !p.Complete || time.Since(began) > settleWithin {
+			t.Errorf("the third primary never gets the write; after %v: %+v", time.Since(began), p)
+		}
 	})
 }

@@ -24,7 +24,7 @@ func TestAnEntryWakesAFollower(t *testing.T) {
 		f := w.caughtUp()
 		time.AfterFunc(time.Second, func() { w.write("a", 1, 1) })
 		p, took := f.wait(time.Minute)
-		if len(p.Events) != 1 || took != time.Second {
+		if len(p.Events) != 1 || took < time.Second || took > time.Second+settleWithin { // the page waits for the other primaries
 			t.Errorf("after %v: %+v", took, p)
 		}
 		time.Sleep(time.Minute) // the other watches end
@@ -57,7 +57,7 @@ func TestOtherPrefixesWakeNoFollower(t *testing.T) {
 		for i := range 20 {
 			time.AfterFunc(time.Duration(i+1)*100*time.Millisecond, func() { w.write("b", 1+i, 0, 1, 2) })
 		}
-		time.AfterFunc(3*time.Second, func() { w.write("a", 1, 1, 2) })
+		time.AfterFunc(3*time.Second, func() { w.write("a", 1, 1, 2, 0) })
 		if p, took := f.wait(time.Minute); len(p.Events) != 1 || took != 3*time.Second || w.members[1].scans != 2 {
 			t.Errorf("after %v and %d scans: %+v", took, w.members[1].scans, p)
 		}
@@ -81,7 +81,7 @@ func TestFollowersThatHaveCaughtUpShareTheirWork(t *testing.T) {
 			})
 		}
 		time.Sleep(12 * time.Second)
-		w.write("a", 1, 1)
+		w.write("a", 1, 1, 2, 0)
 		if wg.Wait(); len(w.reads) != 1 || w.members[1].scans > 6 {
 			t.Errorf("%d reads, and %d scans of one log", len(w.reads), w.members[1].scans)
 		}

@@ -200,9 +200,9 @@ func (w *world) runOnce(hook *func()) {
 
 // write gives some members a version of a key.
 func (w *world) write(key string, version int, to ...int) {
+	w.mu.Lock()
 	for _, i := range to {
 		m := w.members[i]
-		w.mu.Lock()
 		if version > m.copies[key] {
 			for n := m.pinned; w.replace && n < len(m.log); n++ {
 				if m.log[n].key == key {
@@ -211,8 +211,10 @@ func (w *world) write(key string, version int, to ...int) {
 			}
 			m.copies[key], m.log = version, append(m.log, logged{key, time.Now()})
 		}
-		w.mu.Unlock()
-		m.watch.Logged("b", key)
+	}
+	w.mu.Unlock()
+	for _, i := range to {
+		w.members[i].watch.Logged("b", key)
 	}
 }
 
