@@ -63,7 +63,7 @@ func (a *api) stream(w *recorder, r *http.Request, f follower) *web.Problem {
 			f.Until = page.Until
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), heartbeat)
-		page, err = a.awaitPage(ctx, w, r, f)
+		page, err = a.awaitPage(ctx, w, r, f, page)
 		cancel()
 		if r.Context().Err() != nil || a.deps.Feed.Stopping() || certificateExpired(r) {
 			return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/feed"
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/watch"
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 var feedParams = []string{"cursor", "until", "prefix", "limit", "values", "wait", "timeout"}
@@ -62,7 +63,7 @@ func (a *api) changes(w http.ResponseWriter, r *http.Request, q web.Query) *web.
 		defer cancel()
 		began := time.Now()
 		f.Cursor = page.Cursor
-		page, err = a.awaitPage(ctx, rec, r, f)
+		page, err = a.awaitPage(ctx, rec, r, f, page)
 		if rec.held = time.Since(began); errors.Is(ctx.Err(), context.Canceled) {
 			return a.plainFailure(context.Canceled)
 		}
@@ -93,10 +94,10 @@ func (a *api) ownPage(w *recorder, r *http.Request, f follower, need int) (page 
 
 // awaitPage waits for news, and holds no memory meanwhile. If memory is short for the page that the followers share, this follower
 // makes a shorter one.
-func (a *api) awaitPage(ctx context.Context, w *recorder, r *http.Request, f follower) (feed.Page, error) {
+func (a *api) awaitPage(ctx context.Context, w *recorder, r *http.Request, f follower, last feed.Page) (feed.Page, error) {
 	w.memory.Release()
 	w.memory.waited, f.Room = 0, a.deps.KV.NewRoom(&w.memory.Claim)
-	page, err := a.deps.Feed.Wait(ctx, f.Request)
+	page, err := a.deps.Feed.Wait(ctx, f.Request, last)
 	if short, ok := errors.AsType[*kv.ShortError](err); ok {
 		return a.ownPage(w, r, f, short.Need)
 	}
@@ -193,6 +194,8 @@ func (a *api) recordReset(r *http.Request, bucket string) {
 	if a.deps.Resets == nil || stamp == 0 {
 		return
 	}
+	// This node may lack the latest properties. Their stamp is before now, and that of the reset is not.
+	stamp = max(stamp, vclock.StampAt(a.deps.Now().UnixMilli())-1)
 	ctx, cancel := a.timeouts.Working(r.Context(), time.Second)
 	defer cancel()
 	if err := a.deps.Resets.Record(ctx, bucket, stamp); err != nil {

@@ -149,6 +149,23 @@ func TestASlowMemberDoesNotSetThePace(t *testing.T) {
 	})
 }
 
+func TestASlowMemberDoesNotSetThePaceOfAFollowerThatChangesNodes(t *testing.T) {
+	const keys, delay = 3000, 400 * time.Millisecond
+	inWorld(t, func(t *testing.T, w *world) {
+		f := w.caughtUp()
+		w.members[2].delay = delay
+		w.writeAll(keys, 1)
+		began := time.Now()
+		_, ok := f.toTheEnd(func(page int) {
+			w.write(fmt.Sprint("new", page), 1, 0, 1, 2)
+			f.node = page % 2
+		})
+		if took := time.Since(began); !ok || len(f.copy) < keys || took > 6*delay {
+			t.Errorf("%d keys in %v", len(f.copy), took)
+		}
+	})
+}
+
 // The page that passes the last entry which was read ahead knows nothing of later ones.
 func TestEntriesThatWereReadAheadMakeNoPageComplete(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
@@ -184,16 +201,15 @@ func TestAMemberThatMissesPagesDoesNotSetThePace(t *testing.T) {
 func TestEntriesThatAreReadAheadAreBounded(t *testing.T) {
 	inWorld(t, func(t *testing.T, _ *world) {
 		var s slowMembers
-		s.noteAnswer(idOf(1), slowBy)
 		page := reply{LogPage: replica.LogPage{Entries: make([]replica.LogEntry, replica.MaxLogAhead)}}
 		for i := range 100 {
 			s.keep(idOf(1), replica.LogScan{Prefix: fmt.Sprint(i)}, page)
 		}
-		if len(s.ahead) > maxAheadBytes/entryOverhead/replica.MaxLogAhead || s.mayReadAhead(idOf(1)) {
-			t.Errorf("the node holds %d stretches, and may want more", len(s.ahead))
+		if len(s.ahead) > maxAheadBytes/entryOverhead/replica.MaxLogAhead || len(s.ahead) == 0 {
+			t.Errorf("the node holds %d stretches", len(s.ahead))
 		}
 		time.Sleep(2 * aheadLife)
-		if !s.mayReadAhead(idOf(1)) || len(s.ahead) > 0 {
+		if _, ok := s.recall(idOf(1), replica.LogScan{}); ok || len(s.ahead) > 0 || s.bytes != 0 {
 			t.Errorf("%d stretches stay", len(s.ahead))
 		}
 	})

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/peer"
@@ -115,8 +114,10 @@ func (r *pager) begin(ctx context.Context) error {
 			r.cursor.positions[memberTag(sc.member.ID)] = sc.Next
 		}
 	}
-	r.page.Missing = missing(scans)
-	return err
+	if r.page.Missing = missing(scans); err != nil || r.Cursor == Now {
+		return err
+	}
+	return r.awaitClock(ctx, r.loggedExpiries(scans)) // the positions have passed the entries of these expiries
 }
 
 // list adds the next keys of the first listing.
@@ -152,8 +153,8 @@ func (r *pager) follow(ctx context.Context) error {
 	}
 	keys := chooseKeys(scans, r.Limit)
 	r.page.Events, err = r.readKeys(ctx, keys)
-	if wait := r.expiryLag(scans); err == nil && wait > 0 {
-		if err = sleep(ctx, wait); err == nil {
+	if logged := r.loggedExpiries(scans); err == nil && showsExpired(r.page.Events, logged) {
+		if err = r.awaitClock(ctx, logged); err == nil {
 			r.page.Events, err = r.readKeys(ctx, keys)
 		}
 	}
@@ -162,25 +163,6 @@ func (r *pager) follow(ctx context.Context) error {
 	}
 	r.advance(scans)
 	return nil
-}
-
-// expiryLag returns how long the page must wait before it reads again, or 0. An event may show a value whose expiry a member has
-// logged, because this node's clock is behind (rule 15).
-func (r *pager) expiryLag(scans []scan) time.Duration {
-	var logged int64 // the members may have logged the expiries up to this time
-	for _, sc := range scans {
-		logged = max(logged, sc.now-replica.LogExpiryMargin)
-	}
-	now := r.deps.Now().UnixMilli()
-	logged = min(logged, now+maxSkew.Milliseconds())
-	for _, e := range r.page.Events {
-		for _, s := range e.Live {
-			if s.Expiry != 0 && s.Expiry <= logged {
-				return time.Duration(max(logged-now, 0)+1) * time.Millisecond
-			}
-		}
-	}
-	return 0
 }
 
 // advance moves the positions past the page's events, and finds where the follower stands (rules 13 and 19).

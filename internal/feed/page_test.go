@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -409,8 +410,11 @@ func TestANodeWithASlowClockReportsAnExpiry(t *testing.T) {
 		f.want("a:1")
 		time.Sleep(time.Minute + time.Second)
 		w.members[1].log = append(w.members[1].log, logged{"a", time.Now()})
+		var wg sync.WaitGroup
+		wg.Go(func() { w.caughtUp().want("") }) // a listing begins behind that entry
 		f.next()
 		f.want("")
+		wg.Wait()
 	})
 }
 

@@ -24,8 +24,6 @@ const (
 	shakyPatience = 20 * time.Millisecond
 	// clockSlack is how far before a cursor's birth a member without a position is read (rule 6).
 	clockSlack = time.Hour
-	// maxSkew is how far the clocks of members differ before the members correct them.
-	maxSkew = 2 * time.Second
 )
 
 var errSilent = errors.New("no answer")
@@ -113,7 +111,7 @@ func (r *pager) scanAll(ctx context.Context, end bool) ([]scan, error) {
 			g.answered++
 			continue
 		}
-		if q.Ahead = r.cursor.stage == catchingUp && m.ID != r.deps.Self && r.slow.mayReadAhead(m.ID); q.Ahead {
+		if q.Ahead = r.cursor.stage == catchingUp && m.ID != r.deps.Self && r.slow.isSlow(m.ID); q.Ahead {
 			g.patience = aheadPatience
 		}
 		g.scans[i], g.open[i] = scan{member: m, err: errSilent}, r.deps.Peers.Trusted(m.ID)

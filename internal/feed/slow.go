@@ -1,7 +1,7 @@
 package feed
 
 import (
-	"maps"
+	"slices"
 	"sort"
 	"sync"
 	"time"
@@ -18,7 +18,8 @@ const (
 	// aheadLife and maxAheadBytes bound the entries that a node has read ahead.
 	aheadLife     = time.Minute
 	maxAheadBytes = 8 << 20
-	entryOverhead = 32
+	// entryOverhead and stretchOverhead count beside the keys. The latter keeps the list of stretches short.
+	entryOverhead, stretchOverhead = 32, 16 << 10
 )
 
 // slowMembers keeps slow members from setting the pace of a catch-up (rule 20). It knows which members are slow, and holds the entries
@@ -27,7 +28,8 @@ type slowMembers struct {
 	mu    sync.Mutex
 	slow  map[ring.NodeID]bool
 	late  map[ring.NodeID]time.Time // until when
-	ahead map[stretchKey]stretch
+	ahead []stretch                 // the oldest first
+	bytes int                       // of ahead
 }
 
 // stretchKey names the scans that a stretch answers, whatever the number of their position.
@@ -36,16 +38,17 @@ type stretchKey struct {
 	bucket, prefix string
 	epoch          uint64
 	allRegions     bool
-	run, seen      uint64
+	run            uint64
 }
 
-func stretchKeyOf(member ring.NodeID, q replica.LogScan, at replica.LogPosition) stretchKey {
-	return stretchKey{member, q.Bucket, q.Prefix, q.Epoch, q.AllRegions, at.Run, at.Seen}
+func stretchKeyOf(member ring.NodeID, q replica.LogScan, run uint64) stretchKey {
+	return stretchKey{member, q.Bucket, q.Prefix, q.Epoch, q.AllRegions, run}
 }
 
 // stretch is the answer to a scan that has read ahead.
 type stretch struct {
 	reply
+	key     stretchKey
 	expires time.Time
 	bytes   int
 }
@@ -80,56 +83,53 @@ func (s *slowMembers) isLate(member ring.NodeID) bool {
 	return time.Now().Before(s.late[member])
 }
 
-// mayReadAhead reports whether a member is slow, and the node has room for more of its entries.
-func (s *slowMembers) mayReadAhead(member ring.NodeID) bool {
+func (s *slowMembers) isSlow(member ring.NodeID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.hasRoom() && s.slow[member]
+	return s.slow[member]
 }
 
-// hasRoom drops the stretches that have expired, and reports whether another one fits. The caller holds mu.
-func (s *slowMembers) hasRoom() bool {
-	maps.DeleteFunc(s.ahead, func(_ stretchKey, st stretch) bool { return time.Now().After(st.expires) })
-	held := 0
-	for _, st := range s.ahead {
-		held += st.bytes
+// tidy drops the stretches that have expired, and the oldest ones beyond the bound. The caller holds mu.
+func (s *slowMembers) tidy() {
+	for len(s.ahead) > 0 && (s.bytes > maxAheadBytes || time.Now().After(s.ahead[0].expires)) {
+		s.bytes -= s.ahead[0].bytes
+		s.ahead = slices.Delete(s.ahead, 0, 1)
 	}
-	return held < maxAheadBytes
 }
 
 // keep holds the answer to a scan for the follower's next pages.
 func (s *slowMembers) keep(member ring.NodeID, q replica.LogScan, page reply) {
-	st := stretch{reply: page, expires: time.Now().Add(aheadLife)}
+	if len(page.Entries) <= q.Limit {
+		return
+	}
+	st := stretch{reply: page, key: stretchKeyOf(member, q, page.Next.Run), expires: time.Now().Add(aheadLife), bytes: stretchOverhead}
 	for _, e := range page.Entries {
 		st.bytes += len(e.Key) + entryOverhead
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(page.Entries) <= q.Limit || !s.hasRoom() {
-		return
-	}
-	if s.ahead == nil {
-		s.ahead = map[stretchKey]stretch{}
-	}
-	s.ahead[stretchKeyOf(member, q, page.Next)] = st
+	s.ahead, s.bytes = append(s.ahead, st), s.bytes+st.bytes
+	s.tidy()
 }
 
 // recall answers a scan with entries that were read ahead. The answer has More, because it is older than the request.
 func (s *slowMembers) recall(member ring.NodeID, q replica.LogScan) (page reply, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	key := stretchKeyOf(member, q, q.From)
-	st, ok := s.ahead[key]
-	if !ok || q.Pin || q.From.Number < st.Before(0).Number {
-		return page, false
+	s.tidy()
+	key := stretchKeyOf(member, q, q.From.Run)
+	for _, st := range slices.Backward(s.ahead) {
+		if st.key != key || q.Pin || q.From.Number < st.Before(0).Number {
+			continue
+		}
+		page = st.reply
+		first := sort.Search(len(page.Entries), func(i int) bool { return page.Entries[i].Number > q.From.Number })
+		// With less than a page of entries, this log would fall behind the others, and repeat their keys.
+		if left := len(page.Entries) - first; left >= q.Limit || left > 0 && !page.More {
+			page.Entries, page.More, page.Pinned = page.Entries[first:], true, false
+			page.Next.Seen = max(page.Next.Seen, q.From.Seen) // another node may have scanned later
+			return page, true
+		}
 	}
-	page = st.reply
-	first := sort.Search(len(page.Entries), func(i int) bool { return page.Entries[i].Number > q.From.Number })
-	// With less than a page of entries, this log would fall behind the others, and repeat their keys.
-	if left := len(page.Entries) - first; left == 0 || left < q.Limit && page.More {
-		delete(s.ahead, key)
-		return reply{}, false
-	}
-	page.Entries, page.More, page.Pinned = page.Entries[first:], true, false
-	return page, true
+	return reply{}, false
 }

@@ -16,10 +16,10 @@ type outcome struct {
 func (*outcome) Expiry() int64 { return 0 }
 
 // Wait returns the first page that is News. If ctx ends or the node stops before, it returns a page without events. The request must have
-// the cursor of a page. Followers with equal requests share their scans and reads. Errors are those of Page, and watch.ErrFull.
+// the cursor of the last page. Followers with equal requests share their scans and reads. Errors are those of Page, and watch.ErrFull.
 //
 // A shared page is made in a Room of its own, so the caller must claim Page.Bytes afterwards.
-func (s *Service) Wait(ctx context.Context, req Request) (Page, error) {
+func (s *Service) Wait(ctx context.Context, req Request, last Page) (Page, error) {
 	room := req.Room
 	req.Room = nil // or no two requests would be equal
 	shared := req
@@ -48,14 +48,8 @@ func (s *Service) Wait(ctx context.Context, req Request) (Page, error) {
 	if err != nil {
 		return Page{}, err
 	}
-	c, err := parseCursor(req.Cursor)
-	if err != nil {
-		return Page{}, err
-	}
-	if c.stage != following {
-		return Page{Cursor: req.Cursor, More: true, Until: req.Until}, nil
-	}
-	return Page{Cursor: req.Cursor, CaughtUp: true}, nil
+	last.Events, last.Complete = nil, false // no attempt has ended, so the follower stands where it stood
+	return last, nil
 }
 
 // Stopping reports whether the node stops. Wait then returns at once.

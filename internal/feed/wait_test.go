@@ -12,7 +12,7 @@ func (f *follower) wait(limit time.Duration) (Page, time.Duration) {
 	ctx, cancel := context.WithTimeout(f.w.t.Context(), limit)
 	defer cancel()
 	began := time.Now()
-	p, err := f.w.members[f.node].Wait(ctx, f.Request)
+	p, err := f.w.members[f.node].Wait(ctx, f.Request, f.last)
 	if err != nil {
 		f.w.t.Error(err)
 	}
@@ -84,6 +84,17 @@ func TestFollowersThatHaveCaughtUpShareTheirWork(t *testing.T) {
 		w.write("a", 1, 1, 2, 0)
 		if wg.Wait(); len(w.reads) != 1 || w.members[1].scans > 6 {
 			t.Errorf("%d reads, and %d scans of one log", len(w.reads), w.members[1].scans)
+		}
+	})
+}
+
+func TestAShortWaitHidesNoSilentMember(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		f := w.caughtUp()
+		w.members[2].silent = true
+		f.next()
+		if p, _ := f.wait(patience / 2); len(p.Missing) != 1 || p.Complete || p.Cursor != f.Cursor {
+			t.Errorf("%+v", p)
 		}
 	})
 }

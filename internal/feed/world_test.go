@@ -265,6 +265,7 @@ type follower struct {
 	Request
 	w    *world
 	node int
+	last Page
 	copy map[string]string // versions
 }
 
@@ -296,7 +297,7 @@ func (f *follower) try() (Page, error) {
 			delete(f.copy, e.Key)
 		}
 	}
-	f.Cursor = p.Cursor
+	f.Cursor, f.last = p.Cursor, p
 	return p, nil
 }
 

@@ -427,6 +427,30 @@ func TestAScanPassesOtherPrefixesAtOnce(t *testing.T) {
 	}
 }
 
+// The key changes again when the scan has learned the number of the prefix's latest entry, and before its snapshot.
+func TestAScanOfAPrefixFindsAnEntryThatHasJustMoved(t *testing.T) {
+	s := openMemory(t, Options{})
+	startLog(t, s)
+	at := scanLog(t, s, replica.LogScan{Prefix: "h"}).Next
+	var wg sync.WaitGroup
+	var done atomic.Bool
+	put(t, s, logKey("hot"), "v")
+	for _, key := range []string{"hot", "other"} {
+		wg.Go(func() {
+			defer done.Store(true)
+			for range 3000 {
+				_, _, _ = s.Mint(t.Context(), logKey(key), vclock.Write{LastWriteWins: true}, nil)
+			}
+		})
+	}
+	defer wg.Wait()
+	for !done.Load() {
+		if page := scanLog(t, s, replica.LogScan{From: at, Prefix: "h"}); len(page.Entries) == 0 {
+			t.Fatalf("%+v", page)
+		}
+	}
+}
+
 func TestLogBeginsAnewAfterAnEarlierRelease(t *testing.T) {
 	path := t.TempDir()
 	s, d := openTest(t, path, Options{})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/changelog"
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 func putExpiring(tb testing.TB, s *Store, key string, n uint64, expiry time.Time, fill replica.Fill) replica.Statement {
@@ -92,6 +93,11 @@ func putAllKinds(t *testing.T, s *Store) {
 	}
 }
 
+// alarmKeys returns the index's keys of all alarms, the earliest first. They are longer than those of entries.
+func alarmKeys(t *testing.T, s *Store) []string {
+	return slices.DeleteFunc(rawKeys(t, s, changelog.SpaceEntry), func(k string) bool { return len(k) == 17 })
+}
+
 // editHead changes the JSON of the log's head.
 func editHead(t *testing.T, s *Store, change func(map[string]json.RawMessage)) {
 	key := []byte(rawKeys(t, s, changelog.SpaceHead)[0])
@@ -122,9 +128,7 @@ func TestEveryExpiryIsLoggedOnTime(t *testing.T) {
 				case "release 0.4":
 					editHead(t, s, func(fields map[string]json.RawMessage) { delete(fields, "alarms") })
 				case "damaged alarm":
-					keys := rawKeys(t, s, changelog.SpaceEntry)
-					i := slices.IndexFunc(keys, func(k string) bool { return strings.HasSuffix(k, "far") })
-					edit(t, s, []byte(keys[i]), func(v []byte) []byte { v[0] ^= 1; return v })
+					edit(t, s, []byte(alarmKeys(t, s)[1]), func(v []byte) []byte { v[0] ^= 1; return v })
 				case "power cut":
 					must(t, disk.PowerCut())
 				}
@@ -139,7 +143,7 @@ func TestEveryExpiryIsLoggedOnTime(t *testing.T) {
 				}
 				time.Sleep(10 * time.Minute)
 				wantLog(t, s, at)
-				if keys := rawKeys(t, s, changelog.SpaceEntry); slices.ContainsFunc(keys, func(k string) bool { return len(k) > 17 }) {
+				if keys := alarmKeys(t, s); len(keys) > 0 {
 					t.Errorf("alarms stay: %q", keys)
 				}
 			})
@@ -184,5 +188,23 @@ func TestAHeartbeatLeavesOneAlarm(t *testing.T) {
 	must(t, s.SetLogs(t.Context(), nil))
 	if tidyLogs(t, s); len(rawKeys(t, s, changelog.SpaceEntry)) > 0 {
 		t.Error("an alarm has outlived its log")
+	}
+}
+
+func TestTheAlarmsOfOneRecordFitATransaction(t *testing.T) {
+	s, _ := openTest(t, t.TempDir(), Options{})
+	var o vclock.Object
+	for i := range uint64(1000) {
+		o.Siblings = append(o.Siblings, peerObject(2, i+1, "v").Siblings[0])
+		o.Siblings[i].Expiry, o.Context = time.Now().Add(time.Hour).UnixMilli()+int64(i), peerObject(2, i+1, "v").Context
+	}
+	for _, letter := range []string{"a", "b"} { // the walk meets the first key
+		_, err := s.Merge(t.Context(), logKey(strings.Repeat(letter, 1024)), o, replica.MergeOptions{})
+		must(t, err)
+		startLog(t, s)
+		tidyLogs(t, s)
+	}
+	if n := len(alarmKeys(t, s)); n < 2*100 {
+		t.Errorf("%d alarms", n)
 	}
 }

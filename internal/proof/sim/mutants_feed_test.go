@@ -109,7 +109,7 @@ var feedRules = proofs{
 		"internal/storage/changelog/walk.go", "a.Walk.Pass == 0 ||", "PLANTED || a.Walk.Pass == 0 ||",
 	}, "internal/storage TestEveryExpiryIsLoggedOnTime"}, {mutant{
 		"feed-15-slow-clock", "a node with a slow clock spends the entry of an expiry on the value",
-		"internal/feed/page.go", "err == nil && wait > 0", "err == nil && wait > 0 && !PLANTED",
+		"internal/feed/page.go", "err == nil && showsExpired(", "err == nil && !PLANTED && showsExpired(",
 	}, "internal/feed TestANodeWithASlowClockReportsAnExpiry"}, {mutant{
 		"feed-15-reaping-unlogged", "the reaping of an expired value makes no entry",
 		"internal/storage/logs.go", "return pruned || e.old.header.Life.Expiry == 0", "return PLANTED || pruned || e.old.header.Life.Expiry == 0",

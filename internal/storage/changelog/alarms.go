@@ -16,6 +16,8 @@ const (
 	// of deleted alarms far into the future, and an unbounded search would pass all those marks again and again.
 	windowBytes = 2
 	window      = 1 << (8 * windowBytes)
+	// maxAlarms bounds the alarms that one record sets in a commit, so that they fit a transaction. A key has 100 siblings by default.
+	maxAlarms = 128
 )
 
 // alarms is the part of a head that describes the log's alarms. An alarm is a stored duty to append an entry when a value has expired.
@@ -30,12 +32,11 @@ type alarms struct {
 
 // alarm names an alarm of one log.
 type alarm struct {
-	due int64 // Unix milliseconds
-	key string
+	due  int64               // Unix milliseconds
+	hash [alarmHashSize]byte // of the key
 }
 
-// AlarmChanges returns at most how many alarms a commit sets or deletes when it replaces some siblings by others. An alarm is smaller
-// than an entry.
+// AlarmChanges returns at most how many alarms a commit sets or deletes when it replaces some siblings by others.
 func AlarmChanges(before, after []vclock.Sibling) int {
 	var room [4]int64
 	return len(appendDues(room[:0], before, after, 0)) + len(appendDues(room[:0], after, before, 0))
@@ -44,6 +45,9 @@ func AlarmChanges(before, after []vclock.Sibling) int {
 // appendDues appends the different due times after now that some siblings have, and the others lack.
 func appendDues(dues []int64, some, others []vclock.Sibling, now int64) []int64 {
 	for i := range some {
+		if len(dues) == maxAlarms {
+			break
+		}
 		s := &some[i]
 		due := s.Expiry + replica.LogExpiryMargin
 		if s.Deleted || s.Expiry == 0 || due <= now || slices.Contains(dues, due) {
@@ -62,13 +66,13 @@ func (ch *change) writeAlarms(w Writer, now int64) error {
 	id := ch.log.Alarms.ID
 	ch.alarms, ch.firstDue = 0, never
 	for _, due := range appendDues(room[:0], ch.Before, ch.Siblings, now) {
-		if err := w.Delete(alarmKey(id, alarm{due, ch.Key})); err != nil {
+		if err := w.Delete(alarmKey(id, alarmOf(due, ch.Key))); err != nil {
 			return err
 		}
 		ch.alarms--
 	}
 	for _, due := range appendDues(room[:0], ch.Siblings, ch.Before, now) {
-		if err := w.Set(encodeAlarm(id, alarm{due, ch.Key}, ch.Slice)); err != nil {
+		if err := w.Set(encodeAlarm(id, due, ch.Slice, ch.Key)); err != nil {
 			return err
 		}
 		ch.alarms, ch.firstDue = ch.alarms+1, min(ch.firstDue, due)
@@ -139,7 +143,7 @@ func (r *ringing) read(txn index.Txn, now int64) error {
 		if err != nil {
 			return err
 		}
-		a, slice, bad := decodeAlarm(it.Key(), stored.Value)
+		a, of, bad := decodeAlarm(it.Key(), stored.Value)
 		switch {
 		case size.spent() || bad == nil && a.due > now:
 			r.next = a
@@ -147,10 +151,10 @@ func (r *ringing) read(txn index.Txn, now int64) error {
 		case bad != nil:
 			r.damaged = true
 		default:
-			r.keys = append(r.keys, Expiring{Key: a.key, Slice: slice})
+			r.keys = append(r.keys, of)
 		}
 		r.stored = append(r.stored, bytes.Clone(it.Key()))
-		size.add(len(a.key))
+		size.add(len(of.Key))
 	}
 	return nil
 }

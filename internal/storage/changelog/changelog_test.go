@@ -14,6 +14,8 @@ import (
 
 const goldenEntry = "6500000000000000010000000000000002 000000000000000300046b6579dca67a78"
 
+const goldenAlarm = "65000000000000000100000000000000022c70e12b7a0646f92279f427c7b38e73 00036b6579a732df72"
+
 func TestEntryKeepsItsFormat(t *testing.T) {
 	k, v := encodeEntry(1, 2, 3, 4, "key")
 	if got := fmt.Sprintf("%x %x", k, v); got != goldenEntry || len(k)+len(v) != EntrySize(3) {
@@ -31,14 +33,14 @@ func TestEntryKeepsItsFormat(t *testing.T) {
 func FuzzEntry(f *testing.F) {
 	k, v := encodeEntry(1, 2, 3, 4, "key")
 	f.Add(k, v)
-	k, v = encodeAlarm(1, alarm{2, "key"}, 3)
+	k, v = encodeAlarm(1, 2, 3, "key")
 	f.Add(k, v)
 	f.Fuzz(func(t *testing.T, k, v []byte) {
 		if e, err := decodeEntry(k, v); err == nil && !bytes.Contains(v, e.key) {
 			t.Errorf("%+v", e)
 		}
-		if a, slice, err := decodeAlarm(k, v); err == nil && (!bytes.HasSuffix(k, []byte(a.key)) || slice > 65535) {
-			t.Errorf("%+v, %d", a, slice)
+		if a, of, err := decodeAlarm(k, v); err == nil && !bytes.Contains(v, []byte(of.Key)) {
+			t.Errorf("%+v, %+v", a, of)
 		}
 		_, _ = decodeHead(k, v)
 	})
@@ -84,12 +86,12 @@ func TestRecentIsBounded(t *testing.T) {
 }
 
 func TestAlarmKeepsItsFormat(t *testing.T) {
-	k, v := encodeAlarm(1, alarm{2, "key"}, 3)
-	if got := fmt.Sprintf("%x %x", k, v); got != "65000000000000000100000000000000026b6579 00030e6d200e" {
+	k, v := encodeAlarm(1, 2, 3, "key")
+	if got := fmt.Sprintf("%x %x", k, v); got != goldenAlarm {
 		t.Errorf("%s", got)
 	}
-	if a, slice, err := decodeAlarm(k, v); a != (alarm{2, "key"}) || slice != 3 || err != nil {
-		t.Errorf("%+v, %d, %v", a, slice, err)
+	if a, of, err := decodeAlarm(k, v); a != alarmOf(2, "key") || of.Key != "key" || of.Slice != 3 || len(k)+len(v) != AlarmSize(3) {
+		t.Errorf("%+v, %+v, %v", a, of, err)
 	}
 	for i := range 8 * (len(k) + len(v)) {
 		b := slices.Concat(k, v)

@@ -1,6 +1,7 @@
 package changelog
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -10,9 +11,9 @@ import (
 
 // Keyspaces of the index. Numbers are big endian, and each value ends with a checksum of its key and itself.
 //
-//	e | log (8) | number (8)   an entry: time (8), slice (2), key
-//	e | id (8) | due (8) | key an alarm: slice (2). Release 0.4 takes alarms for entries of an ended log, and deletes them
-//	f | bucket                 the head of the bucket's log, in JSON
+//	e | log (8) | number (8)           an entry: time (8), slice (2), key
+//	e | id (8) | due (8) | hash (16)   an alarm: slice (2), key. Release 0.4 takes alarms for entries of an ended log, and deletes them
+//	f | bucket                         the head of the bucket's log, in JSON
 const (
 	SpaceEntry = 'e'
 	SpaceHead  = 'f'
@@ -20,6 +21,9 @@ const (
 	entryKeySize = 1 + 8 + 8
 	entryFields  = 8 + 2
 	sumSize      = 4
+
+	alarmHashSize = 16
+	alarmKeySize  = entryKeySize + alarmHashSize
 )
 
 var errChecksum = errors.New("the checksum does not match")
@@ -66,28 +70,35 @@ func decodeEntry(k, v []byte) (e entry, err error) {
 	return e, nil
 }
 
-func alarmKey(id uint64, a alarm) []byte {
-	return append(appendEntryKey(make([]byte, 0, EntrySize(len(a.key))), id, uint64(a.due)), a.key...)
+// alarmOf names the alarm of a key. The key itself is in the value: release 0.4 deletes 1,000 alarms in one transaction.
+func alarmOf(due int64, key string) alarm {
+	sum := sha256.Sum256([]byte(key))
+	return alarm{due, [alarmHashSize]byte(sum[:])}
 }
 
-func encodeAlarm(id uint64, a alarm, slice int) (k, v []byte) {
-	b := alarmKey(id, a)
-	n := len(b)
-	b = binary.BigEndian.AppendUint16(b, uint16(slice))
-	b = binary.BigEndian.AppendUint32(b, uint32(xxhash.Sum64(b)))
-	return b[:n:n], b[n:]
+func alarmKey(id uint64, a alarm) []byte {
+	return append(appendEntryKey(make([]byte, 0, alarmKeySize), id, uint64(a.due)), a.hash[:]...)
+}
+
+// AlarmSize returns the bytes of the index's key and value for an alarm.
+func AlarmSize(key int) int { return alarmKeySize + 2 + key + sumSize }
+
+func encodeAlarm(id uint64, due int64, slice int, key string) (k, v []byte) {
+	k = alarmKey(id, alarmOf(due, key))
+	v = append(binary.BigEndian.AppendUint16(make([]byte, 0, AlarmSize(len(key))-len(k)), uint16(slice)), key...)
+	return k, binary.BigEndian.AppendUint32(v, checksum(k, v))
 }
 
 // decodeAlarm reads an alarm. With an error it still returns the alarm's name, as far as k has one.
-func decodeAlarm(k, v []byte) (a alarm, slice int, err error) {
-	if len(k) < entryKeySize {
-		return a, 0, errChecksum
+func decodeAlarm(k, v []byte) (a alarm, of Expiring, err error) {
+	if len(k) != alarmKeySize {
+		return a, of, errChecksum
 	}
-	a = alarm{int64(binary.BigEndian.Uint64(k[1+8:])), string(k[entryKeySize:])}
-	if v, err = checked(k, v); err != nil || len(v) != 2 {
-		return a, 0, errChecksum
+	a = alarm{int64(binary.BigEndian.Uint64(k[1+8:])), [alarmHashSize]byte(k[entryKeySize:])}
+	if v, err = checked(k, v); err != nil || len(v) < 2 {
+		return a, of, errChecksum
 	}
-	return a, int(binary.BigEndian.Uint16(v)), nil
+	return a, Expiring{Slice: int(binary.BigEndian.Uint16(v)), Key: string(v[2:])}, nil
 }
 
 func headKey(bucket string) []byte { return append([]byte{SpaceHead}, bucket...) }

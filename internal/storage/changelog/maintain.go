@@ -63,9 +63,10 @@ func (s *Set) Run(stop <-chan struct{}) {
 			s.forgetPrefixes()
 		}
 		var timeout <-chan time.Time
+		wake := s.wake
 		switch {
-		case failed:
-			timeout = time.After(time.Second)
+		case failed: // the failed step may have roused Run itself
+			timeout, wake = time.After(time.Second), nil
 		case more: // clients' writes need the same disk
 			timeout = time.After(min(time.Since(begin), leastRest))
 		case len(*s.logs.Load()) > 0:
@@ -74,7 +75,7 @@ func (s *Set) Run(stop <-chan struct{}) {
 		select {
 		case <-stop:
 			return
-		case <-s.wake:
+		case <-wake:
 		case <-timeout:
 		}
 	}
@@ -281,12 +282,11 @@ func (s *Set) sweep() (more bool, err error) {
 	err = s.deps.View(func(txn index.Txn) error {
 		it := txn.Iterate([]byte{SpaceEntry}, s.sweepFrom)
 		defer it.Close()
-		for size := (budget{}); it.Valid() && !size.spent(); {
+		for it.Valid() && len(gone) < stepEntries {
 			if k := it.Key(); len(k) >= entryKeySize && live[binary.BigEndian.Uint64(k[1:])] {
 				it.Seek(append(entryKey(binary.BigEndian.Uint64(k[1:]), 1<<64-1), 0))
 			} else {
 				gone = append(gone, bytes.Clone(k))
-				size.add(len(k))
 				it.Next()
 			}
 		}

@@ -115,14 +115,13 @@ func (r *reading) read(txn index.Txn, h *head) (err error) {
 	case limit <= 0 || limit > replica.MaxLogEntries:
 		limit = replica.MaxLogEntries
 	}
-	prefix, looked, size := []byte(r.q.Prefix), 0, 0
-	return h.each(txn, r.at+1, func(e entry, bad error) bool {
+	prefix, looked, size, skips := []byte(r.q.Prefix), 0, 0, false
+	visit := func(e entry, bad error) bool {
 		if bad != nil {
 			r.damaged, r.bad = true, e.number
 			return false
 		}
-		if e.number > r.latest {
-			r.at = max(r.at, h.Last)
+		if skips = e.number > r.latest && e.number <= h.Last; skips {
 			return false
 		}
 		matches := bytes.HasPrefix(e.key, prefix)
@@ -136,7 +135,12 @@ func (r *reading) read(txn index.Txn, h *head) (err error) {
 		r.at = e.number
 		looked++
 		return true
-	})
+	}
+	if err := h.each(txn, r.at+1, visit); err != nil || !skips {
+		return err
+	}
+	r.at = h.Last // an entry behind it may have replaced the latest one since the head was read
+	return h.each(txn, r.at+1, visit)
 }
 
 // lastBefore returns the number of the last entry from before a time, or one before all entries. It takes times to ascend with the numbers.

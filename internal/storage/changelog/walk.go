@@ -51,6 +51,7 @@ func (s *Set) walk(l *log) (more bool, err error) {
 	var found []Expiring
 	var size budget
 	next, err := s.deps.Expiries(l.bucket, a.Walk, func(e Expiring) bool {
+		e.Expiries = e.Expiries[:min(len(e.Expiries), maxAlarms)]
 		found = append(found, e)
 		for range e.Expiries {
 			size.add(len(e.Key))
@@ -86,7 +87,7 @@ func (s *Set) commitFound(l *log, a alarms, found []Expiring) error {
 					expired = expired || due >= a.Since
 					continue
 				}
-				if err := w.Set(encodeAlarm(a.ID, alarm{due, e.Key}, e.Slice)); err != nil {
+				if err := w.Set(encodeAlarm(a.ID, due, e.Slice, e.Key)); err != nil {
 					return err
 				}
 				added, first = added+1, min(first, due)
