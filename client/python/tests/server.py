@@ -4,6 +4,9 @@ import concurrent.futures
 import http.server
 import queue
 import socket
+import subprocess
+import sys
+import textwrap
 import threading
 import unittest
 from typing import Any
@@ -74,3 +77,19 @@ class Served(unittest.TestCase):
 
     def expect(self, event: str) -> None:
         self.assertEqual(Handler.events.get(timeout=60), event)
+
+
+class Scripted(Served):
+    """Runs scripts in processes of their own. A script has a client as db, and its bucket as b."""
+
+    def start(self, script: str, patch: str = "") -> "subprocess.Popen[str]":
+        url = self.url.replace("127.0.0.1", "localhost")  # a name needs a lookup, and two URLs need probes
+        setup = f"{patch}\nimport dunlindb\ndb = dunlindb.Client([{url!r}] * 2)\nb = db.bucket('b')\n"
+        child = subprocess.Popen(
+            [sys.executable, "-c", setup + textwrap.dedent(script)], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT, text=True)
+        self.addCleanup(child.kill)
+        return child
+
+    def prints(self, child: "subprocess.Popen[str]", want: str) -> None:
+        self.assertEqual((child.communicate(timeout=60)[0].strip(), child.returncode), (want, 0))

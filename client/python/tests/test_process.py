@@ -3,28 +3,14 @@
 import ast
 import graphlib
 import signal
-import subprocess
-import sys
-import textwrap
 import unittest
 from pathlib import Path
 
 import dunlindb
-from server import Handler, Served
+from server import Handler, Scripted
 
 
-class Process(Served):
-    def start(self, script: str) -> "subprocess.Popen[str]":
-        url = self.url.replace("127.0.0.1", "localhost")  # a name needs a lookup, and two URLs need probes
-        setup = f"import dunlindb\ndb = dunlindb.Client([{url!r}] * 2)\nb = db.bucket('b')\n"
-        child = subprocess.Popen(
-            [sys.executable, "-c", setup + textwrap.dedent(script)], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-        self.addCleanup(child.kill)
-        return child
-
-    def prints(self, child: "subprocess.Popen[str]", want: str) -> None:
-        self.assertEqual((child.communicate(timeout=60)[0].strip(), child.returncode), (want, 0))
-
+class Process(Scripted):
     def interrupt(self, script: str, want: str) -> None:
         child = self.start(script)
         self.expect("asked")
@@ -52,6 +38,14 @@ class Process(Served):
             last = Last()
             atexit.register(lambda: print(b.get("k").context))
         """), "c\n5 c")
+
+    def test_the_very_first_call_in_a_last_finalizer(self) -> None:
+        self.prints(self.start("""
+            class Last:
+                def __del__(self, b=b):
+                    print(b.get("k").context)
+            last = Last()
+        """), "c")
 
     def test_a_lock_in_an_unfinished_generator_is_released_at_exit(self) -> None:
         self.prints(self.start("""

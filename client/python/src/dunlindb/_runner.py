@@ -95,8 +95,13 @@ def block(seconds: float, until: Signal, task: Task | None) -> None:
         until.wakers.discard(wake)
 
 
+def is_green() -> bool:
+    """Reports whether gevent or eventlet has patched select."""
+    return not isinstance(select.select, types.BuiltinFunctionType)
+
+
 def _acquire(lock: threading.Lock, seconds: float) -> None:
-    if isinstance(select.select, types.BuiltinFunctionType) or type(lock).__module__ != "_thread":
+    if not is_green() or type(lock).__module__ != "_thread":
         lock.acquire(True, seconds)
         return
     # gevent or eventlet has patched select, but not threading. A wait for the lock would stop the greenlet that releases the lock.

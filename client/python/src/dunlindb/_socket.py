@@ -1,7 +1,8 @@
 """A stream of bytes to a node, with or without TLS."""
 
+import codecs
 import collections
-import encodings.idna  # noqa: F401 (socket and ssl would import the codec at its first use, which fails while Python exits)
+import contextlib
 import errno
 import ipaddress
 import math
@@ -16,6 +17,9 @@ CHUNK = 64 << 10
 FIRST_LIMIT = 0.25  # until the next address of a host gets its turn
 
 _open: set[socket.socket] = set()
+watched: set[socket.socket] = set()  # a greenlet waits for each of these, so the hub of gevent or eventlet has its descriptor
+
+codecs.lookup("idna")  # Python caches the codec. The first lookup imports a module, which fails while Python exits
 
 
 class Socket:
@@ -141,8 +145,25 @@ async def _connect(io: Runtime, address: Address, limit: float) -> socket.socket
 
 def _close_inherited() -> None:
     """Lets go of the parent's sockets, which the parent could not reset while a child has them."""
-    while _open:
-        _open.pop().close()
+    for sock in _open - watched:
+        sock.close()
+    for sock in _open & watched:
+        with contextlib.suppress(OSError):  # without a free descriptor, the socket stays open until its greenlet wakes
+            _disconnect(sock)
+    _open.clear()
+
+
+def _disconnect(sock: socket.socket) -> None:
+    """Puts an ended pipe under the socket's descriptor. That wakes the waiting greenlet, which then closes the descriptor.
+
+    Greenlets go on in the child of a fork. A closed descriptor would abort gevent, and make eventlet throw into other greenlets.
+    """
+    ended, writer = os.pipe()
+    try:
+        os.dup2(ended, sock.fileno(), inheritable=False)
+    finally:
+        os.close(ended)
+        os.close(writer)
 
 
 if hasattr(os, "register_at_fork"):
