@@ -7,6 +7,7 @@ import { base64, encode, isJSON } from './values.js';
 const ROUNDS = 10; // after which siblings are left to the next update
 const PAUSE = 5;
 const LONGEST_PAUSE = 250;
+const COMPRESSION = /\b(gzip|deflate|compress|br|zstd)\s*$/i; // yields bytes. A string may have another encoding, such as base64
 
 /** @typedef {import('./keys.js').Target} Target */
 /** @typedef {import('./keys.js').Written} Written */
@@ -166,12 +167,17 @@ function clockOf(date) {
  * @returns {import('./options.js').Content}
  */
 function contentOf(value, old, options) {
-  if (Object.hasOwn(Object(value), 'json')) return {};
-  const mayBePacked = options.keepEncoding && typeof value !== 'string';
-  const contentEncoding = options.contentEncoding ?? (mayBePacked ? old?.contentEncoding : undefined);
+  const json = Object.hasOwn(Object(value), 'json');
+  const bytes = !json && typeof value !== 'string';
+  const named = options.contentEncoding ?? (options.keepEncoding && bytes ? old?.contentEncoding : undefined);
+  const contentEncoding = /^\s*identity\s*$/i.test(named ?? '') ? undefined : named;
+  if (contentEncoding && !bytes && (json || COMPRESSION.test(contentEncoding))) {
+    throw new TypeError(`contentEncoding is ${contentEncoding}, so merge must return bytes in that encoding`);
+  }
+  if (json) return { contentEncoding };
   const contentType = options.contentType ?? old?.contentType;
   const claimsJSON = !contentEncoding && /^\s*(application\/|[^;]*\+)json\s*(;|$)/i.test(contentType ?? '');
   if (!claimsJSON || isJSON(encode(value).body)) return { contentType, contentEncoding };
   if (options.contentType) throw new TypeError(`the result of merge is not JSON, but its type is ${contentType}; return { json: value }`);
-  return {};
+  return { contentEncoding };
 }

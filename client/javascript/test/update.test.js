@@ -54,6 +54,11 @@ test('update labels only JSON as JSON, and can keep the encoding', async (t) => 
     [packed, { keepEncoding: true }, json, 'gzip'],
     [packed, { keepEncoding: true, contentEncoding: 'br' }, json, 'br'],
     [{ json: 1 }, { keepEncoding: true }, 'application/json'],
+    ['paid', { contentEncoding: 'identity' }, 'text/plain; charset=utf-8'],
+    ['"paid"', { contentEncoding: 'Identity', keepEncoding: true }, json],
+    [packed, { contentEncoding: 'identity', keepEncoding: true }, 'application/octet-stream'],
+    [{ json: 1 }, { contentEncoding: 'identity' }, 'application/json'],
+    ['MQ==', { contentEncoding: 'base64' }, json, 'base64'],
   ]) {
     await w.run(w.bucket.update('k', () => value, options));
     const { headers } = w.requests.at(-1);
@@ -61,6 +66,18 @@ test('update labels only JSON as JSON, and can keep the encoding', async (t) => 
   }
   await assert.rejects(w.run(w.bucket.update('k', () => 'paid', { contentType: 'application/json' })), TypeError);
   assert.equal(w.requests.at(-1).method, 'GET');
+});
+
+test('update refuses a result that cannot have the stated type or encoding', async (t) => {
+  const w = world(t, (r) => (r.method === 'GET' ? holding([{}]) : stored()), ONE);
+  for (const [value, options] of [
+    [{ json: 1 }, { contentEncoding: 'gzip' }],
+    ['text', { contentEncoding: 'GZIP' }],
+    ['paid', { contentEncoding: 'identity', contentType: 'application/json' }],
+  ]) {
+    await assert.rejects(w.run(w.bucket.update('k', () => value, options)), TypeError);
+  }
+  assert.ok(w.requests.every((r) => r.method === 'GET'));
 });
 
 test('an error of merge ends the update', async (t) => {

@@ -39,6 +39,13 @@ class Update(unittest.TestCase):
             await w.bucket.update("k", lambda _: {"a": 1}, keep_encoding=True)
 
     @virtual
+    async def test_identity_is_no_encoding(self, w: World) -> None:
+        for merged, media in (b"paid", "application/octet-stream"), ("paid", TEXT), ([1], JSON):
+            w.script = [found({"content_encoding": "gzip"}), answer(204)]
+            await w.bucket.update("k", lambda _: merged, content_encoding="Identity", keep_encoding=True)
+            self.assertEqual([w.sent[-1].headers.get(name) for name in ("Content-Type", "Content-Encoding")], [media, None])
+
+    @virtual
     async def test_the_latest_expiry_of_the_siblings_stays(self, w: World) -> None:
         early, late = {"expires": "2000-01-01T00:01:00Z"}, {"expires": "2000-01-01T00:02:00.5Z"}
         for read, want in (found(late, early), {"expires": "2000-01-01T00:02:00.500000+00:00"}), (found(early, {}), {"ttl": "5.000s"}):

@@ -36,6 +36,8 @@ class Format:
         raw = isinstance(merged, (str, bytes)) and not self.as_json
         body, default_type = body_of(merged, Missing.MISSING) if raw else body_of(None, merged)
         encoding = self.content_encoding or (siblings[0].content_encoding if self.keep_encoding and siblings else None)
+        if encoding and encoding.strip().lower() == "identity":
+            encoding = None
         if encoding and not isinstance(merged, bytes):
             raise TypeError(f"the value has the encoding {encoding}, so merge must return bytes in that encoding")
         media = self.content_type or (siblings[0].content_type if raw and siblings else "") or default_type
