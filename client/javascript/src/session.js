@@ -6,10 +6,10 @@ const itemsOf = (text) => text.split(/\s+/).filter((item) => item.includes('='))
 
 /** Makes reads see all that was written and read with it before, through any node. Several clients may share one. */
 export class Session {
-  /** @param {string} [text] from toString, to resume a session */
-  constructor(text = '') {
+  /** @param {string | null} [text] from toString, to resume a session. Without a text, the session is new */
+  constructor(text) {
     /** @private */
-    this.items = itemsOf(text);
+    this.items = itemsOf(text ?? '');
   }
 
   toString() {

@@ -7,6 +7,10 @@ const ONE = { urls: [URLS[0]] };
 const inTurn = (...answers) => (r) => answers[r.nth];
 const join = (siblings) => siblings.map((s) => s.text()).join('+') || 'first';
 
+test('a missing cookie begins a new session', () => {
+  assert.deepEqual([null, undefined, ''].map((text) => String(new Session(text))), ['new', 'new', 'new']);
+});
+
 test('bad input is refused before anything is sent', async (t) => {
   const { db, bucket, requests, run } = world(t, () => stored());
   for (const call of [

@@ -1,7 +1,7 @@
 /** Makes reads see all that was written and read with it before, through any node. Several clients may share one. */
 export class Session {
-    /** @param {string} [text] from toString, to resume a session */
-    constructor(text?: string | undefined);
+    /** @param {string | null} [text] from toString, to resume a session. Without a text, the session is new */
+    constructor(text?: string | null | undefined);
     /** @private */
     private items;
     toString(): string;

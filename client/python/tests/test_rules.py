@@ -292,6 +292,7 @@ class Input(unittest.TestCase):
         self.assertEqual(w.sent, [])
 
     def test_a_session_keeps_what_concurrent_answers_add(self) -> None:
+        self.assertEqual(str(dunlindb.Session(None)), "new")
         session = dunlindb.Session("a=1 b=1")
         session._learn("a=1 b=1", "a=1 b=1 c=1")
         session._learn("a=1 b=1", "b=1 d=1")

@@ -13,8 +13,8 @@ if hasattr(os, "register_at_fork"):
 class Session:
     """Makes reads see all that was written and read with it before, at any node. Session(str(session)) resumes it."""
 
-    def __init__(self, text: str = "") -> None:
-        self._items = _items_of(text)
+    def __init__(self, text: str | None = "") -> None:
+        self._items = _items_of(text or "")
 
     def __str__(self) -> str:
         return " ".join(self._items) or "new"
