@@ -16,8 +16,8 @@ const LAST_TRY_LIMIT = 1000; // for a waiter whose time has ended before its tur
  * @typedef {object} LockOptions
  * @property {number} [ttlMs] how long the lock outlives a holder that has crashed: at least 1 s, by default 30 s
  * @property {string} [holder] the name that others see
- * @property {boolean} [wait] false: throw Locked if the lock is held
- * @property {number} [timeoutMs] bounds the taking
+ * @property {boolean} [wait] false: throw Locked if the lock is held. It is no duration: timeoutMs limits the wait
+ * @property {number} [timeoutMs] bounds the taking, which includes the wait. If no node answers, the clean-up takes up to 5 s more
  * @property {AbortSignal} [signal] ends the taking, and aborts the signal of the work
  */
 

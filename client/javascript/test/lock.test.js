@@ -138,3 +138,16 @@ test('a waiter whose last try gets no answer names the holder that the others ha
   w.bucket.withLock('k', assert.fail);
   await assert.rejects(w.run(w.bucket.withLock('k', assert.fail, { timeoutMs: 500 })), /held by "bob"$/);
 });
+
+test('a number as wait means true, as in release 0.4', async (t) => {
+  const w = locks(t);
+  w.key.value = 'bob ABCDEFGHIJKLMNOPQRSTUVWXYZ';
+  setTimeout(() => (w.key.value = undefined), 5000);
+  assert.ok((await w.run(w.bucket.withLock('k', w.now, { wait: 200 }))) >= 5000);
+});
+
+test('a silent node delays the end of the taking by at most 4 s', async (t) => {
+  const w = locks(t, silence);
+  await assert.rejects(w.run(w.bucket.withLock('k', assert.fail, { timeoutMs: 1000 })));
+  assert.ok(w.now() <= 5000, `${w.now()} ms`);
+});

@@ -2,8 +2,8 @@
  * @typedef {object} LockOptions
  * @property {number} [ttlMs] how long the lock outlives a holder that has crashed: at least 1 s, by default 30 s
  * @property {string} [holder] the name that others see
- * @property {boolean} [wait] false: throw Locked if the lock is held
- * @property {number} [timeoutMs] bounds the taking
+ * @property {boolean} [wait] false: throw Locked if the lock is held. It is no duration: timeoutMs limits the wait
+ * @property {number} [timeoutMs] bounds the taking, which includes the wait. If no node answers, the clean-up takes up to 5 s more
  * @property {AbortSignal} [signal] ends the taking, and aborts the signal of the work
  */
 /**
@@ -28,11 +28,11 @@ export type LockOptions = {
      */
     holder?: string | undefined;
     /**
-     * false: throw Locked if the lock is held
+     * false: throw Locked if the lock is held. It is no duration: timeoutMs limits the wait
      */
     wait?: boolean | undefined;
     /**
-     * bounds the taking
+     * bounds the taking, which includes the wait. If no node answers, the clean-up takes up to 5 s more
      */
     timeoutMs?: number | undefined;
     /**
