@@ -72,6 +72,7 @@ var floors = map[string]int{
 	"internal/buckets":          4,
 	"internal/lastbackup":       4,
 	"internal/usage":            4,
+	"internal/undelivered":      4,
 	"internal/lastdrop":         4,
 	"internal/access":           4,
 	"internal/strong":           4,
