@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -64,6 +65,9 @@ func (c *Coordinator) list(ctx context.Context, req ListRequest) (ListPage, erro
 		for i, l := range live {
 			if page.Keys = append(page.Keys, l.key); l.doubtful {
 				page.Doubtful = append(page.Doubtful, l.key)
+			}
+			if l.uneven {
+				page.Uneven = append(page.Uneven, l.key)
 			}
 			if len(page.Keys) == req.Limit {
 				if i < len(live)-1 || more {
@@ -142,10 +146,18 @@ func (l listed) verdict(now int64, lastWriteWins bool) (live, certain bool) {
 	return !first.All.Over(now), true
 }
 
+// allLive reports whether each listed copy of the key shows a value.
+func (l listed) allLive(now int64, lastWriteWins bool) bool {
+	return !slices.ContainsFunc(l.entries, func(e ListEntry) bool {
+		return e.Damaged || e.All.Over(now) || lastWriteWins && e.Winner.Over(now)
+	})
+}
+
 // liveKey is a key that a listing shows.
 type liveKey struct {
 	key      string
 	doubtful bool // see ListRequest.Doubt
+	uneven   bool // see ListRequest.Compare
 }
 
 // judge returns the live ones of the found keys, in order. A value that fewer replicas list than the quorum has is read: the others may have had a
@@ -160,7 +172,7 @@ func (c *Coordinator) judge(ctx context.Context, found []listed, req ListRequest
 	}
 	now := c.now().UnixMilli()
 	earliest := now - req.Doubt.Milliseconds()
-	live, doubtful := make([]bool, len(found)), make([]bool, len(found))
+	live, doubtful, uneven := make([]bool, len(found)), make([]bool, len(found)), make([]bool, len(found))
 	g, gctx := errgroup.WithContext(ctx)
 	g.SetLimit(resolvers)
 	for i, l := range found {
@@ -170,6 +182,10 @@ func (c *Coordinator) judge(ctx context.Context, found []listed, req ListRequest
 				stillLive, _ := l.verdict(now, req.LastWriteWins)
 				doubtful[i] = !stillLive
 			}
+			continue
+		}
+		if uneven[i] = req.Compare; req.Compare && l.allLive(now, req.LastWriteWins) {
+			live[i] = true // the delete reads the key anyway
 			continue
 		}
 		g.Go(func() error {
@@ -197,7 +213,7 @@ func (c *Coordinator) judge(ctx context.Context, found []listed, req ListRequest
 	keys := make([]liveKey, 0, len(found))
 	for i, l := range found {
 		if live[i] {
-			keys = append(keys, liveKey{l.key, doubtful[i]})
+			keys = append(keys, liveKey{l.key, doubtful[i], uneven[i]})
 		}
 	}
 	return keys, nil
