@@ -64,7 +64,7 @@ paths:
         - {name: keep_properties, in: query, description: Delete only the keys., schema: {type: boolean, default: false}}
       responses:
         '200':
-          description: All keys are deleted.
+          description: All older keys are deleted, unless this answer or an earlier 202 has `incomplete`.
           <<: &dropped
             headers:
               Dunlin-Consistency: {$ref: '#/components/headers/Dunlin-Consistency'}
@@ -141,4 +141,13 @@ components:
         deleted: {type: integer, description: Keys that this request has deleted}
         next: {type: string}
         next_encoding: {$ref: '#/components/schemas/Encoding'}
-        missing: {$ref: '#/components/schemas/Names', description: Live members that have not confirmed the reset of the properties}
+        incomplete:
+          type: boolean
+          description: >-
+            Keys that were written before the request may stay. Repeat the request when the missing members are back.
+            Each answer speaks only for its own part of the keys, also a 202.
+        missing:
+          $ref: '#/components/schemas/Names'
+          description: >-
+            With `incomplete`, the members that are down, run release 0.4 or older, or still hold hints of the keys.
+            A drop adds the live members that have not confirmed the reset of the properties.

@@ -299,7 +299,7 @@ paths:
       operationId: deleteRange
       tags: [keys]
       summary: Delete a range of keys
-      description: Deletes the keys that a listing shows, one by one. A key that is written meanwhile may stay.
+      description: Waits briefly for the hints of the range, and deletes its keys one by one. A key that is written meanwhile may stay.
       parameters:
         - $ref: '#/components/parameters/w'
         - $ref: '#/components/parameters/dw'
@@ -313,7 +313,7 @@ paths:
         - {name: before, in: query, description: Delete only keys that sort before this., schema: {type: string, minLength: 1}}
       responses:
         '200':
-          description: All listed keys of the range are deleted.
+          description: All older keys of the range are deleted, unless this answer or an earlier 202 has `incomplete`.
           <<: &deletedRange
             headers:
               Dunlin-Consistency: {$ref: '#/components/headers/Dunlin-Consistency'}
