@@ -177,8 +177,11 @@ func (c *bucketRm) Run(ctx context.Context, s *streams) error {
 	notes, end := showProgress(s.err, func() position {
 		return position{done.Load(), total, fmt.Sprintf("%d of %d keys", done.Load(), total)}
 	})
+	var left keysLeft
 	deleted, err := deleteAwaitingRoom(ctx, notes, func(before int64) (int64, error) {
-		n, err := b.Drop(ctx, client.Drop{KeepProperties: c.KeepProperties, Progress: func(n int64) { done.Store(before + n) }})
+		n, err := b.Drop(ctx, client.Drop{
+			KeepProperties: c.KeepProperties, Progress: func(n int64) { done.Store(before + n) }, Incomplete: left.record,
+		})
 		if err != nil {
 			uncounted.Store(true)
 		}
@@ -188,6 +191,7 @@ func (c *bucketRm) Run(ctx context.Context, s *streams) error {
 		deleted = max(deleted, total)
 	}
 	fmt.Fprintf(s.out, "%s deleted\n", counted(deleted, "key"))
+	left.warn(s.err)
 	switch p, refused := errors.AsType[*client.Problem](err); {
 	case refused && p.Status == 405:
 		return errors.New("this node cannot drop a bucket; update it, or give the --url of a newer node")

@@ -26,7 +26,8 @@ func (kvRmRange) Help() string {
 
 // Run deletes a range of keys.
 func (c *kvRmRange) Run(ctx context.Context, s *streams) error {
-	opt := client.DeleteRange{R: c.R, W: c.W}
+	var left keysLeft
+	opt := client.DeleteRange{R: c.R, W: c.W, Incomplete: left.record}
 	var err error
 	if opt.Prefix, err = bound("--prefix", c.Prefix); err != nil {
 		return err
@@ -46,6 +47,7 @@ func (c *kvRmRange) Run(ctx context.Context, s *streams) error {
 	if err == nil || deleted > 0 {
 		fmt.Fprintf(s.out, "%s deleted\n", counted(deleted, "key"))
 	}
+	left.warn(s.err)
 	switch p, refused := errors.AsType[*client.Problem](err); {
 	case err == nil:
 		return nil
