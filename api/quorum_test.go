@@ -13,6 +13,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/buckets"
 	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/internal/session"
+	"github.com/dunlindb/dunlin/internal/undelivered"
 )
 
 func newRegionalWorld(t *testing.T, sizes ...int) *world {
@@ -83,8 +84,12 @@ func TestReadsThatMeetEveryLocalWrite(t *testing.T) {
 	w := newRegionalWorld(t, 3, 3, 3)
 	w.put("/kv/b/k", "v")
 	w.want(200, "DELETE", "/buckets/b", "")
-	if put := w.kv.lastPut(); w.kv.lastList().R != 8 || put.R != 8 || put.W != quorum.Each {
+	if put := w.kv.lastPut(); w.kv.lastList().R != quorum.All || put.R != 8 || put.W != quorum.Each {
 		t.Errorf("a drop lists with r=%d, and deletes with r=%d w=%d", w.kv.lastList().R, put.R, put.W)
+	}
+	w.handler.api.deps.Hints = &shakyCluster{found: undelivered.Result{Silent: true}}
+	if w.want(200, "DELETE", "/buckets/b", ""); w.kv.lastList().R != 8 {
+		t.Errorf("with a member down, a drop lists with r=%d", w.kv.lastList().R)
 	}
 }
 

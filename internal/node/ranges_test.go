@@ -61,7 +61,7 @@ func TestRangesThroughEveryNode(t *testing.T) {
 		if err := nodes[3].Stop(); err != nil {
 			t.Fatal(err)
 		}
-		askNode(t, nodes[0], "DELETE /kv/h?prefix=none", "").is(t, 200, `{"deleted":0}`)
+		askNode(t, nodes[0], "DELETE /kv/h?prefix=none", "").is(t, 200, `{"deleted":0,"incomplete":true,"missing":["n4"]}`)
 		askNode(t, nodes[0], "DELETE /kv/h?prefix=none&w=all", "").is(t, 503, `"outcome":"none"`)
 	})
 }
