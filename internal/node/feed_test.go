@@ -238,3 +238,48 @@ func TestIdleFollowersHoldUpNoRequest(t *testing.T) {
 	askNode(t, n, "PUT /kv/b/"+strings.Repeat("k", followers), "news").is(t, 204)
 	told.Wait()
 }
+
+// The member is down when the cursor is made, in the first hour of a used bucket's feed. Later it is down during the drop.
+func TestACursorOutlastsAnOutageAndEndsWithADrop(t *testing.T) {
+	tier.Heavy(t)
+	t.Parallel()
+	configs := settings(t, 3)
+	nodes := []*Node{start(t, configs[0]), start(t, configs[1]), start(t, configs[2])}
+	ready(t, nodes...)
+	whileDown := func(fn func()) {
+		if err := nodes[2].Stop(); err != nil {
+			t.Fatal(err)
+		}
+		fn()
+		nodes[2] = start(t, configs[2])
+		ready(t, nodes...)
+	}
+	copies := map[string]*feedCopy{}
+	for _, bucket := range []string{"dropped", "off"} {
+		askNode(t, nodes[0], "PUT /kv/"+bucket+"/a?w=all", "1").is(t, 204)
+		setEverywhere(t, nodes, bucket, `{"changes":"2h"}`)
+		copies[bucket] = &feedCopy{bucket: bucket, values: map[string]string{}}
+	}
+	whileDown(func() {
+		for _, c := range copies {
+			c.await(t, nodes[:2], "a:1")
+		}
+	})
+	for _, c := range copies {
+		askNode(t, nodes[2], "PUT /kv/"+c.bucket+"/b?w=all", "2").is(t, 204)
+		c.await(t, nodes[2:], "a:1 b:2")
+	}
+	whileDown(func() {
+		askNode(t, nodes[0], "DELETE /buckets/dropped", "").is(t, 200, `"incomplete":true`)
+		askNode(t, nodes[0], "PUT /buckets/off", `{"changes":null}`).is(t, 200)
+	})
+	for bucket, c := range copies {
+		poll.Eventually(t, time.Minute, "the cursor has ended", func() bool {
+			r := askNode(t, nodes[2], "GET /changes/"+bucket+"?cursor="+c.cursor, "")
+			if r.status == 410 && strings.Contains(r.body, `"cause":"dropped"`) != (bucket == "dropped") {
+				t.Errorf("%s: %s", bucket, r.body)
+			}
+			return r.status == 410
+		})
+	}
+}
