@@ -105,7 +105,7 @@ func warnIncomplete(w io.Writer, last *client.ChangePage) {
 	if caughtUpFully(last) {
 		return
 	}
-	why := "the members are changing"
+	why := "the members are changing, or are behind with their logs"
 	if len(last.Missing) > 0 {
 		why = strings.Join(last.Missing, ", ") + " did not answer"
 	}

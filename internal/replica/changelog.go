@@ -50,7 +50,7 @@ type LogPage struct {
 	Entries []LogEntry  // in the order of their numbers; a key may occur twice
 	Next    LogPosition // behind all entries that the scan has looked at
 	More    bool        // the scan stopped before the end of the log, perhaps without any entry
-	Owes    bool        // the member has yet to repeat entries after a change of members
+	Owes    bool        // the member has yet to repeat entries after a change of members, or to log overdue expiries
 	// Oldest and Newest are the live epochs, as far as the log has taken note of them.
 	Oldest, Newest uint64
 	Pinned         bool // the log has honoured LogScan.Pin, which release 0.4 does not

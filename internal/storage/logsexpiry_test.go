@@ -3,9 +3,11 @@ package storage
 import (
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -207,4 +209,26 @@ func TestTheAlarmsOfOneRecordFitATransaction(t *testing.T) {
 	if n := len(alarmKeys(t, s)); n < 2*100 {
 		t.Errorf("%d alarms", n)
 	}
+}
+
+func TestALogOwesTheExpiriesThatTheDiskRefuses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var full atomic.Bool
+		s, _ := openDisk(t, newDisk(t), Options{Commit: func(commit func() error) error {
+			if full.Load() {
+				return notWritten{errors.New("no room")}
+			}
+			return commit()
+		}})
+		startLog(t, s)
+		putExpiring(t, s, "service", 1, time.Now().Add(time.Second), replica.FillNone)
+		at := logEnd(t, s)
+		for _, refuses := range []bool{true, false} {
+			full.Store(refuses)
+			time.Sleep(3 * time.Second)
+			if page := scanLog(t, s, replica.LogScan{From: at}); page.Owes != refuses || (len(page.Entries) == 0) != refuses {
+				t.Errorf("the disk refuses: %v; %+v", refuses, page)
+			}
+		}
+	})
 }

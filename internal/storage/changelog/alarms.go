@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
@@ -18,6 +19,8 @@ const (
 	window      = 1 << (8 * windowBytes)
 	// maxAlarms bounds the alarms that one record sets in a commit, so that they fit a transaction. A key has 100 siblings by default.
 	maxAlarms = 128
+	// overdueAfter is how far a log may be behind with its alarms before its scans say so.
+	overdueAfter = 5 * time.Second
 )
 
 // alarms is the part of a head that describes the log's alarms. An alarm is a stored duty to append an entry when a value has expired.
@@ -117,6 +120,7 @@ func (s *Set) ringAlarms(l *log) (more bool, err error) {
 	if r.next.due < l.nextAlarm.due {
 		l.nextAlarm = r.next
 	}
+	l.overdue = err != nil || r.next.due < now-overdueAfter.Milliseconds()
 	return err == nil && r.next.due <= now, err
 }
 

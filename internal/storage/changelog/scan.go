@@ -27,6 +27,9 @@ func (s *Set) Scan(ctx context.Context, q replica.LogScan) (replica.LogPage, err
 	if q.Pin {
 		s.pin(l)
 	}
+	s.mu.Lock()
+	overdue := l.overdue
+	s.mu.Unlock()
 	r := reading{q: q, at: before.Last}
 	if !q.End {
 		r.latest = s.latestWith(l, q.Prefix) // after the head, so that it covers the entries up to the head's last number
@@ -53,7 +56,7 @@ func (s *Set) Scan(ctx context.Context, q replica.LogScan) (replica.LogPage, err
 	before.Last = after.Last
 	return replica.LogPage{
 		Entries: r.entries, Next: before.position(r.at), More: r.more, Pinned: q.Pin,
-		Owes: before.Owed.pending(), Oldest: before.Oldest, Newest: before.Newest,
+		Owes: before.Owed.pending() || overdue, Oldest: before.Oldest, Newest: before.Newest,
 	}, nil
 }
 

@@ -87,6 +87,7 @@ type log struct {
 	pinned  uint64    // no later entry replaces one up to this number
 
 	nextAlarm alarm // no alarm precedes it
+	overdue   bool  // the log cannot turn its due alarms into entries now
 	prefixes  prefixes
 }
 
