@@ -268,7 +268,7 @@ components:
         more: {type: boolean, description: Ask again at once.}
         until: {type: string, description: 'Send it with the next request, until a page has `caught_up`.'}
         caught_up: {type: boolean, description: The listing and all changes from before the catch-up have been delivered.}
-        moving: {type: boolean, description: 'With `caught_up`: members have been changing, so some earlier changes may come later.'}
+        moving: {type: boolean, description: 'With `caught_up`: members have been changing or behind, so some earlier changes may come later.'}
         complete: {type: boolean, description: The follower has every write that a majority of primaries held before the request.}
         missing: {$ref: '#/components/schemas/Names', description: Members that did not answer}
         reset: {type: boolean, description: 'The stream has begun anew: drop the old copy.'}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/replica"
 )
@@ -162,6 +163,23 @@ func TestASlowMemberDoesNotSetThePaceOfAFollowerThatChangesNodes(t *testing.T) {
 		})
 		if took := time.Since(began); !ok || len(f.copy) < keys || took > 6*delay {
 			t.Errorf("%d keys in %v", len(f.copy), took)
+		}
+	})
+}
+
+func TestSlowReadsRunSideBySide(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		f := w.caughtUp()
+		f.Limit, w.readTime = 1000, 400*time.Millisecond
+		w.writeAll(1000, 1)
+		began := time.Now()
+		if p := f.next(); len(p.Events) != 1000 || time.Since(began) > 5*w.readTime {
+			t.Errorf("%d events in %v", len(p.Events), time.Since(began))
+		}
+		w.size, w.reads = kv.MaxPageValues/20, nil
+		w.writeAll(1000, 3)
+		if p := f.next(); len(w.reads) > 2*fewReads {
+			t.Errorf("%d reads for %d large values", len(w.reads), len(p.Events))
 		}
 	})
 }

@@ -130,7 +130,7 @@ type Page struct {
 	// is always CaughtUp. Any other page has an Until instead.
 	CaughtUp bool
 	Until    string
-	// Moving is set on a page that is CaughtUp, if members have been changing. Some earlier changes may then come later.
+	// Moving is set on a page that is CaughtUp, if members have been changing, or have owed entries. Some earlier changes may then come later.
 	Moving bool
 
 	// prompt is set on the first page of a cursor, and on the page after one with More. The follower waits to learn where it stands.

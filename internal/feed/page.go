@@ -6,11 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/replica"
 )
+
+// A page reads fewReads keys at once. If these reads are slow, it reads up to manyReads, as far as their values may fit the page.
+const fewReads, manyReads = 16, 256
 
 // pager makes one page.
 type pager struct {
@@ -233,10 +237,11 @@ func chooseKeys(scans []scan, limit int) (keys []string) {
 
 // readKeys returns the events of the first keys, until a read fails or the values fill a page. It fails only if the first read does.
 func (r *pager) readKeys(ctx context.Context, keys []string) (events []Event, err error) {
-	room := kv.MaxPageValues
+	room, width := kv.MaxPageValues, fewReads
 	r.Room.AddKeys(keys)
 	for len(events) < len(keys) {
-		results, errs := r.Room.ReadNext(r.target, keys[len(events):], func(key string) (kv.Result, error) {
+		began, before := time.Now(), room
+		results, errs := r.Room.ReadNext(r.target, keys[len(events):min(len(keys), len(events)+width)], func(key string) (kv.Result, error) {
 			read := kv.Read{Target: r.target, ReadOptions: r.read}
 			read.Key = key
 			return r.deps.Keys.Read(ctx, read)
@@ -261,6 +266,9 @@ func (r *pager) readKeys(ctx context.Context, keys []string) (events []Event, er
 			if events = append(events, e); room <= 0 {
 				return events, nil
 			}
+		}
+		if width = fewReads; time.Since(began) >= slowBy { // the majority needs a slow member
+			width = min(manyReads, max(fewReads, room/((before-room)/len(results)+1)))
 		}
 	}
 	return events, nil

@@ -51,18 +51,19 @@ type logged struct {
 
 // world is the members n1, n2, …, in virtual time. A test changes it only while no page is under way, or holds mu.
 type world struct {
-	t       *testing.T
-	mu      sync.Mutex
-	members []*member
-	epochs  *ring.Epochs
-	props   buckets.Properties
-	failing map[string]error // reads, by key
-	size    int              // of each value
-	reads   []kv.Read
-	replace bool  // an entry replaces the key's earlier ones
-	expiry  int64 // of each value
-	dropped vclock.Stamp
-	listed  func() // runs once, after a listing
+	t        *testing.T
+	mu       sync.Mutex
+	members  []*member
+	epochs   *ring.Epochs
+	props    buckets.Properties
+	failing  map[string]error // reads, by key
+	size     int              // of each value
+	reads    []kv.Read
+	replace  bool  // an entry replaces the key's earlier ones
+	expiry   int64 // of each value
+	dropped  vclock.Stamp
+	readTime time.Duration
+	listed   func() // runs once, after a listing
 }
 
 func idOf(i int) ring.NodeID { return ring.NodeID{byte(i + 1)} }
@@ -232,6 +233,7 @@ func (w *world) oldest(key string, o kv.ReadOptions) int {
 }
 
 func (w *world) Read(_ context.Context, r kv.Read) (res kv.Result, err error) {
+	time.Sleep(w.readTime)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.reads = append(w.reads, r)

@@ -75,10 +75,9 @@ func (r *Room) AddKeys(keys []string) {
 // Trim gives back what the finished page does not hold.
 func (r *Room) Trim() { r.claim.Set(r.keys + r.entries) }
 
-// ReadNext calls read for the first few keys at once, and returns the outcomes for which there is room. It returns none if the page is
+// ReadNext calls read for all keys at once, and returns the outcomes for which there is room. It returns none if the page is
 // full. If the page is still empty, the only outcome is then a *ShortError.
 func (r *Room) ReadNext(t Target, keys []string, read func(key string) (Result, error)) ([]Result, []error) {
-	keys = keys[:min(len(keys), listWorkers)]
 	if r != nil {
 		n, err := r.fit(r.service.readCosts(t, keys))
 		if err != nil {
