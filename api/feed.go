@@ -140,8 +140,8 @@ func (a *api) feedFailure(err error) *web.Problem {
 type changesJSON struct {
 	Changes  []eventJSON `json:"changes"`
 	Cursor   string      `json:"cursor"`
-	More     bool        `json:"more,omitempty"`
 	Until    string      `json:"until,omitempty"`
+	More     bool        `json:"more,omitempty"`
 	CaughtUp bool        `json:"caught_up,omitempty"`
 	Complete bool        `json:"complete,omitempty"`
 	Moving   bool        `json:"moving,omitempty"`
