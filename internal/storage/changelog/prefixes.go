@@ -64,9 +64,12 @@ func (s *Set) latestWith(l *log, prefix string) uint64 {
 
 // forgetPrefixes stops tracking the prefixes that no follower scans any more.
 func (s *Set) forgetPrefixes() {
-	now := s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.prefixBytes == 0 {
+		return
+	}
+	now := s.now()
 	s.prefixBytes = 0
 	for _, l := range *s.logs.Load() {
 		all := l.prefixes.of
