@@ -13,8 +13,11 @@ import (
 	"github.com/dunlindb/dunlin/internal/replica"
 )
 
-// A page reads fewReads keys at once. If these reads are slow, it reads up to manyReads, as far as their values may fit the page.
-const fewReads, manyReads = 16, 256
+// A page reads fewReads keys at once. If that takes slowReads, it reads up to manyReads, as far as their values may fit the page.
+const (
+	fewReads, manyReads = 16, 256
+	slowReads           = 20 * time.Millisecond
+)
 
 // pager makes one page.
 type pager struct {
@@ -267,7 +270,7 @@ func (r *pager) readKeys(ctx context.Context, keys []string) (events []Event, er
 				return events, nil
 			}
 		}
-		if width = fewReads; time.Since(began) >= slowBy { // the majority needs a slow member
+		if width = fewReads; time.Since(began) >= slowReads { // the majority needs a slow member
 			width = min(manyReads, max(fewReads, room/((before-room)/len(results)+1)))
 		}
 	}
