@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -42,7 +43,9 @@ func TestAWaitGoesOnBehindOtherPrefixes(t *testing.T) {
 		f.Prefix = "a"
 		f.next()
 		time.AfterFunc(time.Second, func() { w.write("b", 1, 0, 1, 2) })
-		if p, took := f.wait(time.Minute); p.News() || !p.Complete || took != time.Minute || w.members[1].lastScan.From.Number != 1 {
+		p, took := f.wait(time.Minute)
+		synctest.Wait() // a periodic scan begins just as the wait ends
+		if p.News() || !p.Complete || took != time.Minute || w.members[1].lastScan.From.Number != 1 {
 			t.Errorf("after %v: %+v, from %+v", took, p, w.members[1].lastScan.From)
 		}
 	})
