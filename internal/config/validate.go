@@ -89,6 +89,7 @@ func (c Config) Validate() error {
 		{"partitions", checkPartitions(c.Partitions)},
 		{"compression", checkWord(c.Compression, CompressionRegions, CompressionOff)},
 		{"durability", checkWord(c.Durability, DurabilityFsync, DurabilityOS)},
+		{"data-format", checkWord(c.DataFormat, DataFormatAuto, DataFormat2, DataFormat3)},
 		{"max-value", checkMaxValue(c.MaxValue)},
 		{"cache", checkCache(c.Cache.Bytes)},
 		{"max-in-flight", checkRange(c.MaxInFlight, 1, maxInFlight)},

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -30,7 +29,7 @@ func (f badSector) ReadAt(b []byte, offset int64) (int, error) {
 // A record in a bad sector is healed by what another replica has, as any damaged record.
 func TestBadSectorIsHealed(t *testing.T) {
 	s, _ := openTest(t, t.TempDir(), Options{Partitions: 4, CacheBytes: -1})
-	k, o := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, peerObject(7, 1, strings.Repeat("v", 1000))
+	k, o := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, peerObject(7, 1, noise("v", 1000))
 	if _, err := s.Merge(t.Context(), k, o, replica.MergeOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +61,7 @@ func TestBadSectorDoesNotStopTheCollection(t *testing.T) {
 	damaged := s.journal.at
 	for i := range segments {
 		for j := range keys {
-			put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i, j)}, strings.Repeat("v", 1000))
+			put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i, j)}, noise("v", 1000))
 		}
 		endSegment(t, s)
 	}
@@ -89,7 +88,7 @@ func TestBadSectorDoesNotStopTheCollection(t *testing.T) {
 func TestBadSectorInWhatIsReplayed(t *testing.T) {
 	s, _ := openTest(t, t.TempDir(), Options{Partitions: 4})
 	for i := range 20 {
-		put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i)}, strings.Repeat("v", 1000))
+		put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i)}, noise("v", 1000))
 	}
 	g := s.journal.at
 	noted := 0
@@ -121,7 +120,7 @@ func TestCollectionHeedsReadErrors(t *testing.T) {
 	for _, failure := range []error{syscall.EIO, syscall.ENOMEM} {
 		s, _ := openTest(t, t.TempDir(), Options{Partitions: 4, CacheBytes: -1})
 		k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
-		put(t, s, k, strings.Repeat("v", 1000))
+		put(t, s, k, noise("v", 1000))
 		g := s.journal.at
 		endSegment(t, s)
 		var times atomic.Int32

@@ -20,7 +20,7 @@ func BenchmarkApply(b *testing.B) {
 		for _, writers := range []int{1, 16, 64} {
 			b.Run(fmt.Sprintf("%s/writers=%d", durability, writers), func(b *testing.B) {
 				s, _ := openTest(b, b.TempDir(), Options{Durability: durability, Partitions: 1024})
-				value := make([]byte, 1024)
+				value := []byte(noise("", 1024))
 				rand.Read(value)
 				var n atomic.Int64
 				b.SetParallelism((writers + 1) / 2) // of two CPUs
@@ -46,7 +46,7 @@ func BenchmarkApply(b *testing.B) {
 
 func BenchmarkGet(b *testing.B) {
 	s, _ := openTest(b, b.TempDir(), Options{})
-	value := make([]byte, 1024)
+	value := []byte(noise("", 1024))
 	rand.Read(value)
 	const keys = 10_000
 	key := func(i int) replica.Key {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -160,7 +159,7 @@ func TestTheCacheIsFilledAtTheStart(t *testing.T) {
 	s, d := openTest(t, path, o)
 	key := func(i int) replica.Key { return replica.Key{Partition: i % 4, Bucket: "b", Key: fmt.Sprint(i)} }
 	for i := range keys {
-		put(t, s, key(i), strings.Repeat("v", 1000))
+		put(t, s, key(i), noise("v", 1000))
 	}
 	closeTest(t, s, d)
 	s, d = openTest(t, path, o)
@@ -193,7 +192,7 @@ func sawSame(t *testing.T, s *Store, k replica.Key) {
 func TestTheCacheIsBounded(t *testing.T) {
 	const limit = 64 << 10
 	s := openMemory(t, Options{Durability: OS, CacheBytes: limit})
-	value := strings.Repeat("v", 1000)
+	value := noise("v", 1000)
 	key := func(i int) replica.Key { return replica.Key{Partition: 0, Bucket: "b", Key: fmt.Sprint(i)} }
 	for i := range 1000 {
 		put(t, s, key(i), value)
@@ -250,7 +249,7 @@ func TestDamageUnderTheCacheIsHealed(t *testing.T) {
 	before, _ := s.Root(1)
 	was := onDisk(t, s, k)
 	edit(t, s, record.EncodeKey(k), func([]byte) []byte { return []byte("damaged") })
-	s.cache.Put(record.EncodeKey(k), cache.Record{Header: was.header, Payload: was.value[record.HeaderSize:]}, false) // as if the damage had been done by the disk
+	s.cache.Put(record.EncodeKey(k), cache.Record{Header: was.header, Payload: was.value[was.header.Len():]}, false) // as if the damage had been done by the disk
 	if _, err := s.Recount(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}

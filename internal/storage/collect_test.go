@@ -71,7 +71,8 @@ func TestCollection(t *testing.T) {
 			write := func(i int) {
 				mu.Lock()
 				defer mu.Unlock()
-				value := strings.Repeat(fmt.Sprint(rnd.Uint64()), 1+rnd.IntN(60))
+				// Some values are compressed, to either side of journalLeastStored.
+				value := strings.Repeat(fmt.Sprint(rnd.Uint64()), 1+rnd.IntN(60)) + noise(fmt.Sprint(i), rnd.IntN(2)*rnd.IntN(400))
 				put(t, s, key(i), value)
 				want[i] = value
 			}
@@ -156,7 +157,11 @@ func TestLiveBytes(t *testing.T) {
 	}
 	// size is that of the change in its frame.
 	size := func(key []byte, n uint64) int64 {
-		return int64(changeHeader + len(key) + record.HeaderSize + record.ReferenceSize + len(encodeObject(object(n))))
+		header := record.LeastHeaderSize + 1 // the length of the object takes two bytes
+		if key[0] == spaceHint {
+			header += 41 // its age stands in the place of the own actor
+		}
+		return int64(changeHeader + len(key) + header + record.ReferenceSize + len(encodeObject(object(n))))
 	}
 	for i := range 20 {
 		merge(replica.Key{Partition: i % 4, Bucket: "b", Key: fmt.Sprint(i)}, 1)
@@ -241,7 +246,7 @@ func putTogether(t *testing.T, s *Store, keys int) {
 	wg.Add(keys)
 	err := s.exclusive(t.Context(), func() error {
 		for i := range keys {
-			s.MergeAsync(replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i)}, peerObject(7, 1, strings.Repeat("v", 1000)), replica.MergeOptions{}, time.Hour, func(_ Ack, err error) {
+			s.MergeAsync(replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i)}, peerObject(7, 1, noise("v", 1000)), replica.MergeOptions{}, time.Hour, func(_ Ack, err error) {
 				if err != nil {
 					t.Error(err)
 				}
@@ -265,12 +270,12 @@ func TestCollectionOfADamagedSegment(t *testing.T) {
 	for _, last := range []bool{false, true} {
 		t.Run(fmt.Sprintf("last frame: %v", last), func(t *testing.T) {
 			s, _ := openTest(t, t.TempDir(), Options{Partitions: 4, CacheBytes: -1})
-			put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "first"}, strings.Repeat("v", 1000))
+			put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "first"}, noise("v", 1000))
 			putTogether(t, s, keys)
 			g := s.journal.at
 			damaged := g.end.Load() - 500 // the last value
 			if !last {
-				put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "behind"}, strings.Repeat("v", 1000))
+				put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "behind"}, noise("v", 1000))
 			}
 			endSegment(t, s)
 			put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "next"}, "v") // so that a crash does not need the segment any more
@@ -291,7 +296,7 @@ func TestCollectionOfADamagedSegment(t *testing.T) {
 			if len(unread) != 1 {
 				t.Fatalf("%d records cannot be read, one bit is damaged", len(unread))
 			}
-			if _, err := s.Merge(t.Context(), unread[0], peerObject(7, 1, strings.Repeat("v", 1000)), replica.MergeOptions{Heal: true}); err != nil {
+			if _, err := s.Merge(t.Context(), unread[0], peerObject(7, 1, noise("v", 1000)), replica.MergeOptions{Heal: true}); err != nil {
 				t.Fatal(err)
 			}
 			g.damaged.Store(false) // as after a start
@@ -311,7 +316,7 @@ func TestLostSegment(t *testing.T) {
 	path := t.TempDir()
 	s, d := openTest(t, path, Options{Partitions: 4})
 	lost, kept := replica.Key{Partition: 1, Bucket: "b", Key: "lost"}, replica.Key{Partition: 2, Bucket: "b", Key: "kept"}
-	value := strings.Repeat("v", 1000)
+	value := noise("v", 1000)
 	put(t, s, lost, value)
 	g := s.journal.at
 	endSegment(t, s)
@@ -346,10 +351,10 @@ func TestLostSegment(t *testing.T) {
 // With OS, what could not be synced once is not taken for safe when the next sync succeeds, and its segments stay.
 func TestSyncThatFailedOnce(t *testing.T) {
 	s, _ := openTest(t, t.TempDir(), Options{Durability: OS, Partitions: 4})
-	put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "k"}, strings.Repeat("v", 1000))
+	put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "k"}, noise("v", 1000))
 	g := s.journal.at
 	endSegment(t, s)
-	put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "other"}, strings.Repeat("v", 1000))
+	put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "other"}, noise("v", 1000))
 	broken := errors.New("broken")
 	spySync(s, func(segmentFile) error { return broken })
 	if err := s.syncDisk(); !errors.Is(err, broken) {
@@ -372,7 +377,7 @@ func TestUnhealthyStoreCollectsNothing(t *testing.T) {
 	s, _ := openTest(t, t.TempDir(), Options{Partitions: 8, CacheBytes: -1})
 	<-s.forest.built
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
-	put(t, s, k, strings.Repeat("v", 1000))
+	put(t, s, k, noise("v", 1000))
 	g := s.journal.at
 	endSegment(t, s)
 	put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "k"}, "v")
@@ -396,7 +401,7 @@ func TestDamagedHintIsNotDeletedSilently(t *testing.T) {
 	path := t.TempDir()
 	s, _ := openTest(t, path, Options{Partitions: 4, HintBytes: 4000})
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
-	putHint(t, s, nodeA, k, peerObject(7, 1, strings.Repeat("v", 1000)))
+	putHint(t, s, nodeA, k, peerObject(7, 1, noise("v", 1000)))
 	key := hintKey(nodeA, record.EncodeKey(s.at(k)))
 	txn := s.index.Snapshot()
 	e, _, _ := txn.Get(key)
@@ -408,7 +413,7 @@ func TestDamagedHintIsNotDeletedSilently(t *testing.T) {
 	var wg sync.WaitGroup
 	err := s.exclusive(t.Context(), func() error {
 		wg.Go(func() {
-			if _, err := s.PutHint(t.Context(), nodeA, k, peerObject(8, 1, strings.Repeat("w", 5000)), 0); !errors.Is(err, ErrHintsFull) {
+			if _, err := s.PutHint(t.Context(), nodeA, k, peerObject(8, 1, noise("w", 5000)), 0); !errors.Is(err, ErrHintsFull) {
 				t.Error(err)
 			}
 		})

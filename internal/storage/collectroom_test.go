@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -28,7 +27,7 @@ func TestCollectionLeavesTheRoomForDeletes(t *testing.T) {
 	<-s.forest.built
 	key := func(i int) replica.Key { return replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i)} }
 	for i := range keys + keys/2 { // a third is garbage
-		put(t, s, key(i%keys), strings.Repeat("v", size))
+		put(t, s, key(i%keys), noise("v", size))
 	}
 	if err := s.collectTo(t.Context(), 0, 0, true); err != nil { // a crash does not need the segment any more
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 type Contents struct {
 	Keys       int64 // records with a value. An expired value counts until it is swept or reaped
 	Tombstones int64 // all other records
-	Bytes      int64 // of the names and the encoded objects, tombstones included
+	Bytes      int64 // of the names and the encoded objects before packing, tombstones included
 
 	growth int64 // about the bytes by which deleting all keys would enlarge the records
 }
@@ -23,7 +23,7 @@ func contentsOf(key []byte, h record.Header) Contents {
 	if sweep.Empty(h.Life) {
 		c.Tombstones = 1
 	} else { // the larger an object is, the more of that growth its value pays for
-		c.Keys, c.growth = 1, int64(min(tombstoneGrowth, max(0, journalLeast-h.Size)))
+		c.Keys, c.growth = 1, int64(min(tombstoneGrowth, max(0, journalLeast-h.Stored())))
 	}
 	return c
 }

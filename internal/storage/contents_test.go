@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"strings"
 	"testing"
 	"time"
 	"unique"
@@ -52,7 +51,7 @@ func TestContentsFollowWritesAndSurviveAStart(t *testing.T) {
 	s, d := openTest(t, path, o)
 	key := func(i int) replica.Key { return replica.Key{Partition: i % 4, Bucket: "b", Key: fmt.Sprint(i)} }
 	for i := range 20 { // each key is written twice
-		put(t, s, key(i%10), strings.Repeat("x", 1000))
+		put(t, s, key(i%10), noise("x", 1000))
 	}
 	if _, _, err := s.Mint(context.Background(), key(0), vclock.Write{Deleted: true, LastWriteWins: true}, nil); err != nil {
 		t.Fatal(err)

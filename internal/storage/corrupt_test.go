@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/dunlindb/dunlin/internal/replica"
@@ -13,14 +14,20 @@ import (
 
 // A record must not become "not found", nor another record, whatever happens to its bytes.
 func TestDamagedRecordIsCorrupt(t *testing.T) {
-	s := openMemory(t, Options{})
+	t.Run("long", func(t *testing.T) { testDamagedRecord(t, FormatLong, "some value") })
+	t.Run("short", func(t *testing.T) { testDamagedRecord(t, FormatShort, "some value") })
+	t.Run("compressed", func(t *testing.T) { testDamagedRecord(t, FormatShort, strings.Repeat("some value", 200)) })
+}
+
+func testDamagedRecord(t *testing.T, format int, value string) {
+	s := openMemory(t, Options{Format: format})
 	k, other := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, replica.Key{Partition: 1, Bucket: "b", Key: "l"}
-	_, ack := put(t, s, k, "some value")
+	_, ack := put(t, s, k, value)
 	put(t, s, other, "another value")
 	damage := map[string]func([]byte) []byte{
 		"empty":      func([]byte) []byte { return []byte{} },
 		"cut":        func(b []byte) []byte { return b[:len(b)-1] },
-		"header cut": func(b []byte) []byte { return b[:record.HeaderSize-1] },
+		"header cut": func(b []byte) []byte { return b[:record.LeastHeaderSize-1] },
 		"longer":     func(b []byte) []byte { return append(b, 0) },
 		"zeroes":     func(b []byte) []byte { return make([]byte, len(b)) },
 	}
@@ -64,7 +71,7 @@ func TestMergeOntoCorruptIsIncompleteUntilHealed(t *testing.T) {
 	s := openMemory(t, Options{})
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
 	m, _ := put(t, s, k, "lost")
-	edit(t, s, record.EncodeKey(k), func(b []byte) []byte { b[record.HeaderSize] ^= 1; return b })
+	edit(t, s, record.EncodeKey(k), func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
 
 	from := peerObject(7, 1, "peer")
 	ack, err := s.Merge(t.Context(), k, from, replica.MergeOptions{})

@@ -9,9 +9,9 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
+	"strings"
 	"testing"
 	"time"
 
@@ -44,7 +44,7 @@ func writeHistory(t *testing.T, rnd *rand.Rand) history {
 	spySync(s, func(segmentFile) error { return nil }) // only to be fast
 	for i := range 300 {
 		k := replica.Key{Partition: rnd.IntN(8), Bucket: "b", Key: fmt.Sprint(rnd.IntN(200))}
-		value := fmt.Sprint(i, strings.Repeat("v", rnd.IntN(3000)))
+		value := fmt.Sprint(i, noise("v", rnd.IntN(3000)), strings.Repeat("compressed", rnd.IntN(2)*100))
 		from := s.journal.at.end.Load()
 		put(t, s, k, value)
 		h.values[k], h.frames[k] = value, extentInFile{filepath.Base(s.journal.at.file.Name()), from, s.journal.at.end.Load()}

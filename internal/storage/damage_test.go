@@ -50,7 +50,7 @@ func framesOf(t *testing.T, segment string) []int {
 }
 
 // extentOfKey tells where the journal has the value of a key.
-func extentOfKey(t *testing.T, s *Store, k replica.Key) (x extent) {
+func extentOfKey(t *testing.T, s *Store, k replica.Key) extent {
 	t.Helper()
 	key := record.EncodeKey(s.at(k))
 	txn := s.index.Snapshot()
@@ -60,7 +60,7 @@ func extentOfKey(t *testing.T, s *Store, k replica.Key) (x extent) {
 	if err != nil || !found {
 		t.Fatalf("%v: %+v, %v", k, x, err)
 	}
-	return x
+	return x.extent
 }
 
 // wantMark checks that a key is there, or its partition marked as damaged.
@@ -144,7 +144,7 @@ func TestADamagedValueIsReported(t *testing.T) {
 	var reported []replica.Key
 	s, d := openTest(t, path, Options{Partitions: 2, CacheBytes: -1, Corrupt: func(k replica.Key) { reported = append(reported, k) }})
 	defer closeTest(t, s, d)
-	if _, err := s.Merge(t.Context(), k, peerObject(7, 1, strings.Repeat("v", 1000)), replica.MergeOptions{}); err != nil {
+	if _, err := s.Merge(t.Context(), k, peerObject(7, 1, noise("v", 1000)), replica.MergeOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	<-s.forest.built
@@ -176,7 +176,7 @@ func TestAWriteReplacesADamagedRecordThatNobodyHeals(t *testing.T) {
 		for _, incomplete := range []bool{false, true} {
 			path := t.TempDir()
 			s, _ := openTest(t, path, Options{Partitions: 2, Alone: func(asked replica.Key) bool { return alone && asked == k }})
-			put(t, s, k, strings.Repeat("v", 1000))
+			put(t, s, k, noise("v", 1000))
 			at := extentOfKey(t, s, k)
 			flipBit(t, filepath.Join(path, journalName, segmentName(at.Segment)), int64(at.Offset)+500)
 			if incomplete {
@@ -185,7 +185,7 @@ func TestAWriteReplacesADamagedRecordThatNobodyHeals(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if _, _, err := s.Mint(t.Context(), k, vclock.Write{Value: make([]byte, 9<<20)}, nil); err == nil {
+			if _, _, err := s.Mint(t.Context(), k, vclock.Write{Value: []byte(noise("", 9<<20))}, nil); err == nil {
 				t.Error("a value that is too large is stored")
 			}
 			if st, err := s.Get(k); err == nil && !st.Incomplete {
@@ -211,7 +211,7 @@ func TestLostFirstSegment(t *testing.T) {
 	path, image := t.TempDir(), t.TempDir()
 	s, _ := openTest(t, path, Options{Partitions: 8})
 	for i := range 10 {
-		put(t, s, replica.Key{Partition: i % 8, Bucket: "b", Key: fmt.Sprint(i)}, strings.Repeat("v", 1000))
+		put(t, s, replica.Key{Partition: i % 8, Bucket: "b", Key: fmt.Sprint(i)}, noise("v", 1000))
 		if i == 4 {
 			endSegment(t, s)
 		}
@@ -230,9 +230,9 @@ func TestDamagedEndAfterACleanStop(t *testing.T) {
 		path := t.TempDir()
 		s, d := openTest(t, path, Options{Partitions: 8})
 		k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
-		put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "other"}, strings.Repeat("v", 1000))
-		put(t, s, k, strings.Repeat("1", 1000))
-		put(t, s, k, strings.Repeat("2", 1000))
+		put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "other"}, noise("v", 1000))
+		put(t, s, k, noise("1", 1000))
+		put(t, s, k, noise("2", 1000))
 		segment, end := filepath.Join(path, journalName, segmentName(s.journal.at.id)), s.journal.at.end.Load()
 		s.journal.at.file = fullFile{s.journal.at.file, &full}
 		closeTest(t, s, d)
@@ -250,11 +250,11 @@ func TestSegmentShorterThanBadgerKnows(t *testing.T) {
 	t.Parallel()
 	path, image := t.TempDir(), t.TempDir()
 	s, d := openTest(t, path, Options{Partitions: 8})
-	put(t, s, replica.Key{Partition: 0, Bucket: "b", Key: "a"}, strings.Repeat("v", 1000))
+	put(t, s, replica.Key{Partition: 0, Bucket: "b", Key: "a"}, noise("v", 1000))
 	closeTest(t, s, d)
 	s, _ = openTest(t, path, Options{Partitions: 8, tune: smallMemTables})
 	for i := 0; s.index.Usage().Tables < 2<<20; i++ {
-		put(t, s, replica.Key{Partition: i % 8, Bucket: "b", Key: fmt.Sprint(i)}, strings.Repeat("v", 100))
+		put(t, s, replica.Key{Partition: i % 8, Bucket: "b", Key: fmt.Sprint(i)}, noise("v", 100))
 	}
 	put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "last"}, "v")
 	short := segmentName(s.journal.at.id)
@@ -296,7 +296,7 @@ func TestDamageIsKnownAfterAKillWhileOpening(t *testing.T) {
 	spySync(s, func(segmentFile) error { return nil }) // only to be fast
 	const writes = 10_000
 	for i := range writes {
-		put(t, s, replica.Key{Partition: i % 8, Bucket: "b", Key: fmt.Sprint(i)}, strings.Repeat("v", 100))
+		put(t, s, replica.Key{Partition: i % 8, Bucket: "b", Key: fmt.Sprint(i)}, noise("v", 100))
 	}
 	copyDir(t, path, image)
 	segment := filepath.Join(image, journalName, segmentName(s.journal.at.id))
@@ -396,7 +396,7 @@ func TestDamagedHeaderBehindALostSegment(t *testing.T) {
 	}
 	endSegment(t, s)
 	for i := range 20 {
-		put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i)}, strings.Repeat("v", 1000))
+		put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i)}, noise("v", 1000))
 	}
 	copyDir(t, path, image)
 	if err := os.Remove(filepath.Join(image, journalName, segmentName(1))); err != nil {

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -18,7 +17,7 @@ import (
 // Open reads only the ends of a table below level 0. Damage between them makes no key absent or corrupt, and ends the store.
 func TestDamageOfADeepTableIsFoundAfterOpen(t *testing.T) {
 	const keys = 1000
-	path, value := t.TempDir(), strings.Repeat("v", 100)
+	path, value := t.TempDir(), noise("v", 100)
 	key := func(i int) replica.Key { return replica.Key{Partition: i % 4, Bucket: "b", Key: fmt.Sprint(i)} }
 	o := Options{Partitions: 4, Durability: OS, CacheBytes: -1, tune: func(s *index.Settings) { smallMemTables(s); s.Level0 = 1 }}
 	s, d := openTest(t, path, o)

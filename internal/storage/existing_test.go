@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -21,7 +20,7 @@ func forEachRetry(t *testing.T, story func(t *testing.T, mint func(*Store) (vclo
 	for _, size := range []int{1, 1000} {
 		for _, hint := range []bool{false, true} {
 			t.Run(fmt.Sprintf("size=%d hint=%t", size, hint), func(t *testing.T) {
-				w := vclock.Write{Value: []byte(strings.Repeat("v", size)), ID: vclock.WriteID{Key: [16]byte{1}, Client: true}}
+				w := vclock.Write{Value: []byte(noise("v", size)), ID: vclock.WriteID{Key: [16]byte{1}, Client: true}}
 				whole := func(o vclock.Object) bool { return len(o.Siblings) == 1 && len(o.Siblings[0].Value) == size }
 				story(t, func(s *Store) (m vclock.Minted, ack Ack, err error) {
 					if hint {

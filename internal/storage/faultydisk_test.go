@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -156,7 +155,7 @@ func faultyJournal(t *testing.T, seed uint64) {
 		disk.turn(true)
 		for i := 0; i < 40 && s.Healthy() == nil; i++ {
 			k := replica.Key{Partition: r.IntN(4), Bucket: "b", Key: fmt.Sprint(r.IntN(3))}
-			value := strings.Repeat("v", r.IntN(2000))
+			value := noise("v", r.IntN(2000))
 			switch r.IntN(10) {
 			case 0:
 				_ = j.end()

@@ -47,7 +47,7 @@ func TestGuardCountsWritesUnderWay(t *testing.T) {
 		<-release
 		return commit()
 	}})
-	value := make([]byte, 1<<20)
+	value := []byte(noise("", 1<<20))
 	var wg sync.WaitGroup
 	var stored, full atomic.Int64
 	refused := make(chan struct{}, 64)
@@ -115,7 +115,7 @@ func TestGuardForgetsAnsweredWrites(t *testing.T) {
 		return fail
 	}})
 	write := func(ctx context.Context, key string, n int) error {
-		_, _, err := s.Mint(ctx, replica.Key{Partition: 1, Bucket: "b", Key: key}, vclock.Write{Value: make([]byte, n)}, nil)
+		_, _, err := s.Mint(ctx, replica.Key{Partition: 1, Bucket: "b", Key: key}, vclock.Write{Value: []byte(noise("", n))}, nil)
 		return err
 	}
 	var wg sync.WaitGroup

@@ -22,7 +22,7 @@ func TestLiveHintTargets(t *testing.T) {
 	putHint(t, s, nodeA, at(4, "bob/2"), expired)
 	putHint(t, s, nodeB, replica.Key{Partition: 2, Bucket: "bb", Key: "bob/3"}, peerObject(7, 1, "v"))
 	putHint(t, s, nodeB, at(3, "cy"), tombstone)
-	edit(t, s, hintKey(nodeB, record.EncodeKey(at(3, "cy"))), func(b []byte) []byte { b[record.HeaderSize] ^= 1; return b })
+	edit(t, s, hintKey(nodeB, record.EncodeKey(at(3, "cy"))), func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
 
 	for r, want := range map[replica.KeyRange][]ring.NodeID{
 		{Bucket: "b"}:                                  {nodeA, nodeB},

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -68,9 +67,9 @@ func TestPowerCutKeepsWhatWasAcknowledged(t *testing.T) {
 		tables := uint64(0)
 		for i := 0; tables == 0 || i < 3000; i++ {
 			k := replica.Key{Partition: i % 8, Bucket: "b", Key: fmt.Sprint(i % 5000)}
-			value := fmt.Sprintf("%d-%d-%s", round, i, strings.Repeat("v", i%7*100))
+			value := fmt.Sprintf("%d-%d-%s", round, i, noise("v", i%7*100))
 			if i%100 == 0 {
-				value += strings.Repeat("large", 300<<10)
+				value += noise("large", 1500<<10)
 			}
 			put(t, s, k, value)
 			if acked[k] = value; i%100 == 0 {
@@ -156,7 +155,7 @@ func crashed(t *testing.T, writes int) (image, segment string) {
 	path, image := t.TempDir(), t.TempDir()
 	s, _ := openTest(t, path, Options{Partitions: 8})
 	for i := range writes {
-		put(t, s, replica.Key{Partition: i % 8, Bucket: "b", Key: fmt.Sprint(i)}, strings.Repeat("v", 1000))
+		put(t, s, replica.Key{Partition: i % 8, Bucket: "b", Key: fmt.Sprint(i)}, noise("v", 1000))
 	}
 	copyDir(t, path, image)
 	return image, filepath.Join(image, journalName, segmentName(s.journal.at.id))
@@ -233,7 +232,7 @@ func TestDamagedJournal(t *testing.T) {
 func TestDamagedValueIsCorrupt(t *testing.T) {
 	s, _ := openTest(t, t.TempDir(), Options{CacheBytes: -1})
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
-	put(t, s, k, strings.Repeat("v", 1000))
+	put(t, s, k, noise("v", 1000))
 	g := s.journal.at
 	if _, err := g.file.WriteAt([]byte("x"), g.end.Load()-300); err != nil {
 		t.Fatal(err)

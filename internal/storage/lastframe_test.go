@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -39,16 +38,16 @@ func TestADamagedLastFrameBringsNoOlderValue(t *testing.T) {
 			s, _ := openTest(t, path, Options{Partitions: 4})
 			k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
 			put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "first"}, "v")
-			put(t, s, k, "old"+strings.Repeat("1", size))
+			put(t, s, k, "old"+noise("1", size))
 			last := s.journal.at.end.Load()
-			put(t, s, k, "new"+strings.Repeat("2", size))
+			put(t, s, k, "new"+noise("2", size))
 			if err := s.flush(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			copyDir(t, path, image)
 			flipBit(t, filepath.Join(image, journalName, segmentName(s.journal.at.id)), last+16) // the frame's checksum
 			s, _ = openTest(t, image, Options{Partitions: 4})
-			wantValueOrDoubt(t, s, k, "new"+strings.Repeat("2", size))
+			wantValueOrDoubt(t, s, k, "new"+noise("2", size))
 		})
 	}
 }
@@ -290,7 +289,7 @@ func TestFlippedBitBeforeATornCommit(t *testing.T) {
 			acked := s.journal.at.end.Load()
 			put(t, s, k, "new")
 			next := s.journal.at.end.Load()
-			put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "in flight"}, strings.Repeat("v", 12000))
+			put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "in flight"}, noise("v", 12000))
 			end := s.journal.at.end.Load()
 			copyDir(t, path, image)
 			segment := filepath.Join(image, journalName, segmentName(1))
@@ -325,7 +324,7 @@ func TestHealthyCrashesMarkNothing(t *testing.T) {
 		}
 		g := s.journal.at
 		from := g.end.Load()
-		put(t, s, k, strings.Repeat("x", 3000))
+		put(t, s, k, noise("x", 3000))
 		image := t.TempDir()
 		copyDir(t, path, image)
 		segment := filepath.Join(image, journalName, segmentName(g.id))

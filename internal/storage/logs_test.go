@@ -311,7 +311,7 @@ func TestLogSurvivesKillAndStop(t *testing.T) {
 	startLog(t, s)
 	at := logEnd(t, s)
 	put(t, s, logKey("1"), "v")
-	put(t, s, logKey("2"), strings.Repeat("v", 1000))
+	put(t, s, logKey("2"), noise("v", 1000))
 	end, size := logEnd(t, s), s.logs.Stats().Bytes
 	copyDir(t, path, image)
 	closeTest(t, s, d)

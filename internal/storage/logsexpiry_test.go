@@ -88,7 +88,7 @@ func putAllKinds(t *testing.T, s *Store) {
 	merge(logKey("small"), 2, "v", 30) // no header shows an expiry beside a lasting winner
 	merge(logKey("small"), 3, "v", 0)
 	merge(logKey("large"), 2, "v", 40)
-	merge(logKey("large"), 3, strings.Repeat("v", 1000), 0)
+	merge(logKey("large"), 3, noise("v", 1000)+strings.Repeat("compressed", 100), 0)
 	merge(logKey("lasting"), 2, "v", 0)
 	for _, bucket := range []string{"a", "c"} {
 		merge(replica.Key{Partition: 2, Bucket: bucket, Key: "other"}, 2, "v", 10)

@@ -88,6 +88,8 @@ func (w *expiryWalk) read(key, value []byte) (expiries []int64, err error) {
 			return nil, err
 		}
 		payload = l.payload
+	} else if payload, err = h.Unpack(payload); err != nil {
+		return nil, err
 	}
 	o, err := record.DecodeObject(payload)
 	known := len(expiries)

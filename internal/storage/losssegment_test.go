@@ -185,7 +185,7 @@ func TestAnUpgradedIndexWithoutFramesDoesNotGoBack(t *testing.T) {
 func TestAnUpgradedDirectoryNeedsNoEmptySegment(t *testing.T) {
 	path, o := unpack(t, "datadir-v1.tar.gz"), Options{Partitions: 4, Durability: OS}
 	s, d := openTest(t, path, o)
-	put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "k"}, string(make([]byte, savePositionEvery)))
+	put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: "k"}, noise("", savePositionEvery))
 	must(t, errors.Join(s.journal.syncAll(), s.journal.end()))
 	empty := s.journal.at.file.Name()
 	closeTest(t, s, d)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/dunlindb/dunlin/internal/replica"
@@ -17,10 +16,10 @@ func TestWritesAfterALostEnd(t *testing.T) {
 	s, _ := openTest(t, path, Options{Durability: OS, Partitions: 4})
 	old := func(i int) replica.Key { return replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint("old", i)} }
 	later := func(i int) replica.Key { return replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint("new", i)} }
-	put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "first"}, strings.Repeat("v", 1000))
+	put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "first"}, noise("v", 1000))
 	end := s.journal.at.end.Load()
 	for i := range keys {
-		put(t, s, old(i), strings.Repeat("v", 1000))
+		put(t, s, old(i), noise("v", 1000))
 	}
 	if err := s.flush(t.Context()); err != nil {
 		t.Fatal(err)
@@ -31,7 +30,7 @@ func TestWritesAfterALostEnd(t *testing.T) {
 	}
 	s, _ = openTest(t, image, Options{Durability: OS, Partitions: 4, CacheBytes: -1})
 	for i := range keys {
-		put(t, s, later(i), strings.Repeat("w", 1000))
+		put(t, s, later(i), noise("w", 1000))
 	}
 	for i := range keys { // as peers heal them
 		if _, err := s.Merge(t.Context(), old(i), peerObject(7, 1, "healed"), replica.MergeOptions{Heal: true}); err != nil {

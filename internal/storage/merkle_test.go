@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -253,13 +252,13 @@ func TestRecountFindsWhatDiffers(t *testing.T) {
 		t.Error("the lost record still counts")
 	}
 	// The old record of a write cannot be read: nobody knows what it counted for.
-	edit(t, s, record.EncodeKey(other), func(b []byte) []byte { b[record.HeaderSize-1] ^= 1; return b })
+	edit(t, s, record.EncodeKey(other), func(b []byte) []byte { b[record.LeastHeaderSize-1] ^= 1; return b })
 	if _, err := s.Merge(t.Context(), other, peerObject(7, 1, "healed"), replica.MergeOptions{Heal: true}); err != nil {
 		t.Fatal(err)
 	}
 	checkSums(t, s)
 	// Damaged, and replaced by what may not be all: the sum differs from the peers' until it is healed.
-	edit(t, s, record.EncodeKey(other), func(b []byte) []byte { b[record.HeaderSize-1] ^= 1; return b })
+	edit(t, s, record.EncodeKey(other), func(b []byte) []byte { b[record.LeastHeaderSize-1] ^= 1; return b })
 	if _, err := s.Merge(t.Context(), other, peerObject(7, 1, "healed"), replica.MergeOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -378,7 +377,7 @@ func TestSumsAfterAPassingReadError(t *testing.T) {
 	<-s.forest.built
 	var failing atomic.Bool
 	s.journal.at.file = failingReads{s.journal.at.file, &failing}
-	k, o := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, peerObject(7, 1, strings.Repeat("v", 1000))
+	k, o := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, peerObject(7, 1, noise("v", 1000))
 	_, err := s.Merge(t.Context(), k, o, replica.MergeOptions{Cold: true})
 	must(t, err)
 	failing.Store(true)
@@ -401,7 +400,7 @@ func TestSumsOfADamagedHeader(t *testing.T) {
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
 	put(t, s, k, "x")
 	checkSums(t, s)
-	edit(t, s, record.EncodeKey(k), func(b []byte) []byte { b[record.HeaderSize-1] ^= 1; return b })
+	edit(t, s, record.EncodeKey(k), func(b []byte) []byte { b[record.LeastHeaderSize-1] ^= 1; return b })
 	_, err := s.Recount(t.Context(), 1)
 	must(t, err)
 	checkSums(t, s)

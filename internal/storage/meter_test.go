@@ -3,7 +3,6 @@ package storage
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,7 +14,7 @@ func TestMeterFollowsABucket(t *testing.T) {
 	s, _ := openTest(t, t.TempDir(), Options{Durability: OS, Partitions: 2, MinFree: 1})
 	awaitContents(t, s)
 	for i := range 10 {
-		put(t, s, replica.Key{Partition: i % 2, Bucket: "large", Key: fmt.Sprint(i)}, strings.Repeat("x", 1000))
+		put(t, s, replica.Key{Partition: i % 2, Bucket: "large", Key: fmt.Sprint(i)}, noise("x", 1000))
 		put(t, s, replica.Key{Bucket: "a", Key: fmt.Sprint(i)}, "x")
 	}
 	m := NewMeter(s)

@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,15 +27,15 @@ func TestReclaimBesideAShardThatIsHeldUp(t *testing.T) {
 	}})
 	<-s.forest.built
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
-	put(t, s, k, strings.Repeat("1", 1000))
+	put(t, s, k, noise("1", 1000))
 	for i := range 40 {
-		put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: fmt.Sprint(i)}, strings.Repeat("x", 500_000))
+		put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: fmt.Sprint(i)}, noise("x", 500_000))
 	}
 	must(t, s.Drop(t.Context(), []int{2}))
 	get(t, s, k) // it is in memory again
 
 	hold.Store(true)
-	want, written, reclaimed := strings.Repeat("2", 1000), make(chan error, 1), make(chan error, 1)
+	want, written, reclaimed := noise("2", 1000), make(chan error, 1), make(chan error, 1)
 	go func() {
 		_, _, err := s.Mint(t.Context(), k, vclock.Write{Value: []byte(want), LastWriteWins: true}, nil)
 		written <- err

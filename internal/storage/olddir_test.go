@@ -90,8 +90,8 @@ func TestKilledWhileUpgrading(t *testing.T) {
 		kill.Do(func() { copyDir(t, dir, killed) })
 		return commit()
 	}})
-	if m, _, err := readMarker(killed); err != nil || m.Format != markerFormat {
-		t.Errorf("format %d, want %d: %v", m.Format, markerFormat, err)
+	if m, _, err := readMarker(killed); err != nil || m.Format != FormatLong {
+		t.Errorf("format %d, want %d: %v", m.Format, FormatLong, err)
 	}
 	s, _ := openTest(t, killed, Options{Partitions: 4})
 	if st := get(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "big"}); !st.Found || len(st.Record.Siblings[0].Value) != 1<<20 {

@@ -3,7 +3,6 @@ package storage
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"testing"
 
@@ -39,7 +38,7 @@ func coldStore(t *testing.T, keys int, o Options) (s *Store, asked <-chan struct
 	s, _ = openTest(t, t.TempDir(), o)
 	<-s.forest.built
 	for i := range keys {
-		put(t, s, coldKey(i), strings.Repeat("v", 1000))
+		put(t, s, coldKey(i), noise("v", 1000))
 	}
 	g := s.journal.at
 	endSegment(t, s)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -171,7 +170,7 @@ func (f failsLater) ReadAt(b []byte, offset int64) (int, error) {
 
 // The last frame has a damaged byte, and its sector answers EIO when the start reads it a second time.
 func TestEIOBehindTheLastFrameIsNoCrash(t *testing.T) {
-	k, value := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, "new"+strings.Repeat("v", 1000)
+	k, value := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, "new"+noise("v", 1000)
 	image, segment, begin := oldThenNew(t, k, value)
 	overwrite(t, segment, begin+700, []byte{'X'})
 	s, _ := openTest(t, image, Options{Partitions: 4, segment: func(f segmentFile) segmentFile { return failsLater{f, begin} }})

@@ -269,7 +269,7 @@ func TestExpiredValuesOfAnySizeAreConfirmed(t *testing.T) {
 	for _, size := range []int{10_000, 100_000, 1 << 20} {
 		for _, keyed := range []bool{false, true} {
 			k := replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(size, keyed)}
-			w := vclock.Write{Value: make([]byte, size), Expiry: now.Add(time.Second).UnixMilli(), ID: vclock.WriteID{Key: [16]byte{1}, Client: keyed}}
+			w := vclock.Write{Value: []byte(noise("", size)), Expiry: now.Add(time.Second).UnixMilli(), ID: vclock.WriteID{Key: [16]byte{1}, Client: keyed}}
 			_, ack, err := s.Mint(t.Context(), k, w, nil)
 			must(t, err)
 			for _, step := range []struct {

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"errors"
-	"strings"
 	"testing"
 
 	"github.com/dunlindb/dunlin/internal/replica"
@@ -42,12 +41,12 @@ func TestCollectionAfterAFailedCommit(t *testing.T) {
 	var f faults
 	s, _ := openTest(t, t.TempDir(), Options{Partitions: 4, Commit: f.commit})
 	k, gone := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, replica.Key{Partition: 1, Bucket: "b", Key: "gone"}
-	value := strings.Repeat("v", 1000)
+	value := noise("v", 1000)
 	put(t, s, k, value)
 	put(t, s, gone, value)
 	old := s.journal.at
 	f.set(func(func() error) error { return errDisk })
-	if _, _, err := s.Mint(t.Context(), k, vclock.Write{Value: []byte(strings.Repeat("w", 1000))}, nil); !errors.Is(err, ErrCommit) {
+	if _, _, err := s.Mint(t.Context(), k, vclock.Write{Value: []byte(noise("w", 1000))}, nil); !errors.Is(err, ErrCommit) {
 		t.Fatal(err)
 	}
 	f.set(nil)

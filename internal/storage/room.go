@@ -108,7 +108,7 @@ func (o *op) levelFor(e *entry, next vclock.Object) diskguard.Level {
 	switch {
 	case o.level != diskguard.NoDelete:
 		return o.level
-	case 2*weigh(next) <= e.old.header.Size: // it frees more than it writes
+	case 2*weigh(next) <= e.old.header.Stored(): // it frees more than it writes
 		return diskguard.NoUpkeep
 	case o.opt.Room == replica.RoomOfTombstone && e.old.found && !record.LifeOf(next.Siblings).Deleted: // such as the renewal of a lock
 		return diskguard.NoUpkeep

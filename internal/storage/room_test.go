@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -92,7 +91,7 @@ func TestLogsAreTrimmedBeforeWritesAreRefused(t *testing.T) {
 // Nothing is written after the removal, so neither the journal nor the index would get rid of anything by itself.
 func TestAFullStoreFreesWhatWasReaped(t *testing.T) {
 	s, leave := openShrinkable(t, Options{})
-	put(t, s, logKey("kept"), strings.Repeat("v", 1000))
+	put(t, s, logKey("kept"), noise("v", 1000))
 	for round := range uint64(12) {
 		var dead []replica.Statement
 		for i := range 200 {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"runtime"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -113,7 +112,7 @@ func TestReadsCarryTheirRound(t *testing.T) {
 	s := openMemory(t, Options{Shards: 2})
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
 	const rounds = 100
-	value := string(make([]byte, 200<<10)) // takes a while to read
+	value := noise("", 200<<10) // takes a while to read
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	for range 4 {
@@ -201,7 +200,7 @@ func (f *stalled) ReadAt(b []byte, offset int64) (int, error) {
 func TestAReadDuringAReapingIsOfTheLaterRound(t *testing.T) {
 	s, _ := openTest(t, t.TempDir(), Options{Partitions: 4, CacheBytes: -1})
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
-	put(t, s, k, strings.Repeat("v", 1000))
+	put(t, s, k, noise("v", 1000))
 	g := s.journal.at
 	endSegment(t, s)
 	g.file = &stalled{segmentFile: g.file, meanwhile: func() {
@@ -223,7 +222,7 @@ func TestAReadDuringAReapingIsOfTheLaterRound(t *testing.T) {
 func TestHintsReadDuringAReapingAreOfTheLaterRound(t *testing.T) {
 	s, _ := openTest(t, t.TempDir(), Options{Partitions: 4})
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
-	old := putHint(t, s, nodeA, k, peerObject(7, 1, strings.Repeat("v", 1000)))
+	old := putHint(t, s, nodeA, k, peerObject(7, 1, noise("v", 1000)))
 	g := s.journal.at
 	endSegment(t, s)
 	g.file = &stalled{segmentFile: g.file, meanwhile: func() {

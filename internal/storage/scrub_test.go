@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 
@@ -54,9 +53,9 @@ func TestScrubReadsInSequence(t *testing.T) {
 	<-s.forest.built
 	const keys = 1000
 	for _, i := range rand.New(rand.NewPCG(1, 1)).Perm(keys) {
-		put(t, s, numberedKey(i), strings.Repeat("v", 3000))
+		put(t, s, numberedKey(i), noise("v", 3000))
 	}
-	put(t, s, numberedKey(0), strings.Repeat("v", 3*scrubBuffer))
+	put(t, s, numberedKey(0), noise("v", 3*scrubBuffer))
 	g := s.journal.at
 	f := &watchedReads{segmentFile: g.file, end: segmentHeader}
 	g.file = f
@@ -98,7 +97,7 @@ func TestScrubFindsDamagedValues(t *testing.T) {
 		}})
 		<-s.forest.built
 		for i := range 10 {
-			put(t, s, numberedKey(i), strings.Repeat("v", 4*sectors))
+			put(t, s, numberedKey(i), noise("v", 4*sectors))
 		}
 		g, hit := s.journal.at, numberedKey(9)
 		endSegment(t, s)

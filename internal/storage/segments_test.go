@@ -30,7 +30,7 @@ func TestStartsLeaveNoSegments(t *testing.T) {
 		if mark, _ := s.Marks(0); mark != 0 {
 			t.Errorf("start %d: mark %v", i, mark)
 		}
-		put(t, s, replica.Key{Partition: i % 8, Bucket: "b", Key: fmt.Sprint(i)}, strings.Repeat("v", 1000))
+		put(t, s, replica.Key{Partition: i % 8, Bucket: "b", Key: fmt.Sprint(i)}, noise("v", 1000))
 		if n := len(s.journal.ids()); n != 1 {
 			t.Errorf("start %d: the journal has %d segments", i, n)
 		}
@@ -101,10 +101,10 @@ func TestNoRoomInTheJournal(t *testing.T) {
 	full := false
 	s.journal.at.file = fullFile{s.journal.at.file, &full}
 	before, failed := replica.Key{Partition: 1, Bucket: "b", Key: "before"}, replica.Key{Partition: 2, Bucket: "b", Key: "failed"}
-	put(t, s, before, strings.Repeat("1", 1000))
+	put(t, s, before, noise("1", 1000))
 	full = true
 	for i := range 2 * maxFailures {
-		_, _, write := s.Mint(t.Context(), failed, vclock.Write{Value: []byte(strings.Repeat("2", 5000))}, nil)
+		_, _, write := s.Mint(t.Context(), failed, vclock.Write{Value: []byte(noise("2", 5000))}, nil)
 		_, enter := s.EnterRound(t.Context(), 1, 7, true, nil)
 		drop := s.Drop(t.Context(), []int{1})
 		for name, err := range map[string]error{"write": write, "round": enter, "drop": drop} {
@@ -135,13 +135,13 @@ func TestRefusedWritesAreForgotten(t *testing.T) {
 	full := false
 	s.journal.at.file = fullFile{s.journal.at.file, &full}
 	k, deleted := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, replica.Key{Partition: 1, Bucket: "b", Key: "deleted"}
-	put(t, s, k, strings.Repeat("1", 1000))
+	put(t, s, k, noise("1", 1000))
 	tomb := tombstone(t, s, deleted)
 	_, before := s.journal.size()
 	full = true
 	for range 10 {
 		for _, k := range []replica.Key{k, deleted} {
-			if _, _, err := s.Mint(t.Context(), k, vclock.Write{Value: make([]byte, 5000)}, nil); !errors.Is(err, syscall.ENOSPC) {
+			if _, _, err := s.Mint(t.Context(), k, vclock.Write{Value: []byte(noise("", 5000))}, nil); !errors.Is(err, syscall.ENOSPC) {
 				t.Fatal(err)
 			}
 		}
@@ -177,7 +177,7 @@ func TestCollectionOnAFullDisk(t *testing.T) {
 	<-s.forest.built
 	k := replica.Key{Partition: 1, Bucket: "b", Key: "k"}
 	for i := range 3 {
-		put(t, s, k, strings.Repeat(fmt.Sprint(i), 1000))
+		put(t, s, k, noise(fmt.Sprint(i), 1000))
 		endSegment(t, s)
 	}
 	put(t, s, k, "v")
@@ -189,7 +189,7 @@ func TestCollectionOnAFullDisk(t *testing.T) {
 		return s.checkpoint(false) == nil && s.journal.collector.needed > 3
 	})
 	<-s.journal.collector.busy
-	put(t, s, k, strings.Repeat("last", 1000))
+	put(t, s, k, noise("last", 4000))
 	_, before, err := index.Memtables(s.dir.data())
 	if err != nil {
 		t.Fatal(err)

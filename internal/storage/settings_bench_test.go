@@ -132,7 +132,7 @@ func TestSettingsSeries(t *testing.T) {
 	}
 	var next atomic.Int64
 	mint := func(k replica.Key, random *rand.Rand) error {
-		value := make([]byte, *settingsValue)
+		value := []byte(noise("", *settingsValue))
 		for at := 0; at+8 <= len(value); at += 8 {
 			*(*[8]byte)(value[at:]) = [8]byte{byte(random.Uint32()), byte(random.Uint32()), byte(at)}
 		}

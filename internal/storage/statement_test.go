@@ -42,7 +42,7 @@ func TestStatements(t *testing.T) {
 	mint("another digest", vclock.Write{Deleted: true})
 	o := get(t, s, key("incomplete")).Record.Object
 	for _, name := range []string{"corrupt", "incomplete"} {
-		edit(t, s, record.EncodeKey(key(name)), func(b []byte) []byte { b[record.HeaderSize-1] ^= 1; return b })
+		edit(t, s, record.EncodeKey(key(name)), func(b []byte) []byte { b[record.LeastHeaderSize-1] ^= 1; return b })
 	}
 	if _, err := s.Merge(t.Context(), key("incomplete"), o, replica.MergeOptions{}); err != nil {
 		t.Fatal(err)

@@ -118,7 +118,7 @@ func (w *Sweeper) committed(e *entry) {
 	if e.hint {
 		w.hints.Note(e.key, sweep.HeaderDue(e.header))
 	}
-	if e.header.Journaled {
+	if e.header.Size >= journalLeast {
 		w.reminders.Set(sweep.Task{Key: e.key, Size: e.header.Size}, w.hiddenDue(e.rec.Object, 0))
 	}
 }
@@ -130,12 +130,20 @@ func (w *Sweeper) review(g *segment, offset int64, frame []byte) {
 		if c.size == 0 || g.replaced.has(uint32(offset)+uint32(c.payload)) {
 			return nil
 		}
-		o, err := record.DecodeObject(frame[c.payload:][:c.size])
+		h, _, err := record.Decode(c.key, c.value)
+		if err != nil {
+			return err
+		}
+		encoded, err := h.Unpack(frame[c.payload:][:c.size])
+		if err != nil {
+			return err
+		}
+		o, err := record.DecodeObject(encoded)
 		due := w.hiddenDue(o, 0)
 		if due.By(now) {
 			due = agenda.Now
 		}
-		w.reminders.Set(sweep.Task{Key: c.key, Size: c.size}, due)
+		w.reminders.Set(sweep.Task{Key: c.key, Size: h.Size}, due)
 		return err
 	})
 }

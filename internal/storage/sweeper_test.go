@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -13,7 +14,7 @@ import (
 )
 
 func keyedWrite(id int, size int) vclock.Write {
-	return vclock.Write{Value: make([]byte, size), ID: vclock.WriteID{Key: [16]byte{byte(id)}, Client: true}, LastWriteWins: true}
+	return vclock.Write{Value: []byte(noise("", size)), ID: vclock.WriteID{Key: [16]byte{byte(id)}, Client: true}, LastWriteWins: true}
 }
 
 func mustMint(t *testing.T, s *Store, k replica.Key, w vclock.Write) {
@@ -28,7 +29,7 @@ func TestTheSweeperFindsItsWork(t *testing.T) {
 		var clock logClock
 		path, o := t.TempDir(), Options{Partitions: 2, Durability: OS, Now: clock.now}
 		s, d := openTest(t, path, o)
-		expiring := vclock.Write{Value: make([]byte, 5000), Expiry: clock.now().Add(time.Minute).UnixMilli()}
+		expiring := vclock.Write{Value: bytes.Repeat([]byte(noise("", 1000)), 5), Expiry: clock.now().Add(time.Minute).UnixMilli()}
 		mustMint(t, s, logKey("expired"), expiring)
 		put(t, s, logKey("beside"), "stays")
 		mustMint(t, s, logKey("beside"), expiring)

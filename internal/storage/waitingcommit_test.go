@@ -2,7 +2,6 @@ package storage
 
 import (
 	"errors"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -14,7 +13,7 @@ import (
 // writes again. Else that start acknowledges as unchanged what is not on the disk.
 func TestAFailedSyncBeforeAWaitingCommitIsWrittenAgain(t *testing.T) {
 	path, restarted, image := t.TempDir(), t.TempDir(), t.TempDir()
-	k, o := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, peerObject(7, 2, strings.Repeat("new", 8000))
+	k, o := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, peerObject(7, 2, noise("new", 24000))
 	s, d := openTest(t, path, Options{Partitions: 4})
 	_, err := s.Merge(t.Context(), k, peerObject(7, 1, "old"), replica.MergeOptions{})
 	must(t, err)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -206,7 +205,7 @@ func TestAPassingEIOEndsInNoRefusal(t *testing.T) {
 	path := t.TempDir()
 	s, d := openTest(t, path, Options{Partitions: 4, Durability: OS})
 	for i := range 8000 {
-		put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i)}, strings.Repeat("v", 100))
+		put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: fmt.Sprint(i)}, noise("v", 100))
 	}
 	kill := func() {
 		image := t.TempDir()
@@ -301,7 +300,7 @@ func TestUnreadFramesHideNoIndexThatWentBack(t *testing.T) {
 			closeTest(t, s, d)
 			s, d = openTest(t, first, o)
 			for i := range 100 {
-				put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: fmt.Sprint(i)}, strings.Repeat("v", 1000))
+				put(t, s, replica.Key{Partition: 2, Bucket: "b", Key: fmt.Sprint(i)}, noise("v", 1000))
 			}
 			copyDir(t, first, path) // killed
 			closeTest(t, s, d)

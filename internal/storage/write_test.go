@@ -362,7 +362,7 @@ func TestQueueIsBounded(t *testing.T) {
 				if get(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "too many"}).Found || !get(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "2"}).Found {
 					t.Error("stored what was refused, or not what was taken")
 				}
-				put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "large"}, strings.Repeat("x", 10*opOverhead)) // one is always admitted
+				put(t, s, replica.Key{Partition: 1, Bucket: "b", Key: "large"}, noise("x", 10*opOverhead)) // one is always admitted
 			})
 		})
 	}

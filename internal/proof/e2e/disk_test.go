@@ -2,8 +2,11 @@ package e2e
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/base64"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -143,7 +146,14 @@ func diskUse(t *testing.T, dir string) (n int64) {
 	return n
 }
 
-func diskValue(key string) string { return strings.Repeat(key+" ", diskValueSize/(len(key)+1)) }
+func diskValue(key string) string { return noise(key, diskValueSize) }
+
+// noise returns n characters that a node cannot compress. A seed gives the same characters each time.
+func noise(seed string, n int) string {
+	b := make([]byte, n)
+	_, _ = rand.NewChaCha8(sha256.Sum256([]byte(seed))).Read(b) // never fails
+	return base64.RawURLEncoding.EncodeToString(b)[:n]
+}
 
 // fillDisks writes from many clients at once, and returns the keys that the cluster took. Each goes on until it has been
 // refused many times in a row: what was under way when the first was refused must find its room, too.

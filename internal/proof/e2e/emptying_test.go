@@ -125,7 +125,7 @@ func (c fullCluster) start(t *testing.T) *flock {
 	return f
 }
 
-func (c fullCluster) value() string { return `{"v":"` + strings.Repeat("x", c.size) + `"}` }
+func (c fullCluster) value() string { return `{"v":"` + noise("", c.size) + `"}` }
 
 // fill writes until no value was taken for some seconds. Every fourth key goes to another bucket, so that no file of a node becomes
 // empty by the drop. fill returns those keys.

@@ -190,6 +190,11 @@ func (m *member) settings() config.Config {
 	if m.w.plan.OS {
 		c.Durability = config.DurabilityOS
 	}
+	if (m.w.plan.Seed+uint64(m.no))%2 == 0 { // so clusters have both formats, and a restarted member has both kinds of records
+		if c.DataFormat = config.DataFormat3; m.boots == 1 {
+			c.DataFormat = config.DataFormat2
+		}
+	}
 	return c
 }
 

@@ -37,15 +37,24 @@ func encodeObject(o vclock.Object) []byte {
 	return e.Copy()
 }
 
-// checkGolden compares got with a file of hexadecimal digits. The files pin a released format and never change.
-func checkGolden(t *testing.T, name string, got []byte) {
+// readGolden reads a file of hexadecimal digits. The files pin a released format and never change.
+func readGolden(t *testing.T, name string) []byte {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", name))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := strings.ReplaceAll(string(text), "\n", ""); hex.EncodeToString(got) != want {
-		t.Errorf("%s: the format on the disk has changed:\n%x\nwant:\n%s", name, got, want)
+	b, err := hex.DecodeString(strings.ReplaceAll(string(text), "\n", ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func checkGolden(t *testing.T, name string, got []byte) {
+	t.Helper()
+	if want := readGolden(t, name); !bytes.Equal(got, want) {
+		t.Errorf("%s: the format on the disk has changed:\n%x\nwant:\n%x", name, got, want)
 	}
 }
 

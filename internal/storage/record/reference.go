@@ -8,7 +8,7 @@ type Location struct{ Segment, Offset uint32 }
 // Reference is the payload of a record whose object is in the journal.
 type Reference struct {
 	Location
-	Sum uint64 // xxhash64 of the encoded object
+	Sum uint64 // xxhash64 of the stored object
 }
 
 // ReferenceSize is the length of an encoded Reference, in bytes.
