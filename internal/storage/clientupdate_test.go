@@ -144,7 +144,7 @@ func TestATypedRecordWithAnExpiringSiblingIsNotPruned(t *testing.T) {
 		}
 	}
 	found, _, err := s.Candidates(t.Context(), 1, 0, time.Now(), time.Minute)
-	if got := fmt.Sprint(names(found)); err != nil || got != "[lasting]" {
+	if got := fmt.Sprint(statedKeys(found)); err != nil || got != "[lasting]" {
 		t.Errorf("candidates %s, %v", got, err)
 	}
 }

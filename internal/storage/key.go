@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/names"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -41,7 +42,7 @@ const (
 // and d have two more bytes for them, the place of the bucket from 1 on.
 const (
 	spaceObject   = record.Space
-	spaceName     = 'l'
+	spaceName     = names.Space
 	spaceBucket   = 'b'
 	spaceMeta     = 'm'
 	spaceHint     = 'h'

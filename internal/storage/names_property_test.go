@@ -65,7 +65,8 @@ func (m *namesModel) open() {
 		time.Sleep(time.Millisecond)
 		return commit()
 	}
-	s, err := Open(m.disk.Open(), Options{Partitions: modelSlices, Commit: slow, CacheBytes: 1 << 16})
+	cache := []int64{-1, 1 << 12, 1 << 16}[m.rnd.IntN(3)] // for no record, some, or all
+	s, err := Open(m.disk.Open(), Options{Partitions: modelSlices, Commit: slow, CacheBytes: cache})
 	m.must(err)
 	m.s = s
 }
@@ -96,7 +97,7 @@ func (m *namesModel) write(deleted bool) replica.Statement {
 	for _, c := range []byte(k.Key) {
 		k.Partition = (k.Partition*7 + int(c) + 3) % modelSlices
 	}
-	if !m.s.NamesComplete() {
+	if !m.s.names.Complete() {
 		m.seen["write during a rebuild"]++
 	}
 	_, ack, err := m.s.Mint(m.t.Context(), m.s.outside(k), vclock.Write{Deleted: deleted, LastWriteWins: true}, nil)
@@ -125,7 +126,7 @@ func (m *namesModel) step() {
 	case n < 90:
 		m.must(m.s.Number(ctx, modelBuckets[:min(2, len(m.s.Numbered())+1)]))
 	case n < 93:
-		m.s.names.distrust("test")
+		m.s.names.Distrust("test")
 	case n < 95:
 		m.must(m.s.Close())
 		m.open()
@@ -158,7 +159,7 @@ func (m *namesModel) compare() {
 		r.Partitions[i] = m.s.groups().of(slice, r.Bucket)
 	}
 	for more := true; more; {
-		complete := m.s.NamesComplete()
+		complete := m.s.names.Complete()
 		page, err := m.s.List(m.t.Context(), r)
 		if errors.Is(err, replica.ErrNoNames) && r.Reverse && !complete {
 			m.seen["refused"]++

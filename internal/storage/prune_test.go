@@ -55,11 +55,11 @@ func TestBirthsArePruned(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := fmt.Sprint(names(found)); got != "[changes expiring hinted long]" { // "own" was just written
+	if got := fmt.Sprint(statedKeys(found)); got != "[changes expiring hinted long]" { // "own" was just written
 		t.Errorf("candidates %s", got)
 	}
 	found, _, err = s.Candidates(t.Context(), 1, 0, time.Now().Add(2*pruneAge), time.Minute)
-	if got := fmt.Sprint(names(found)); err != nil || got != "[changes expiring hinted long own]" {
+	if got := fmt.Sprint(statedKeys(found)); err != nil || got != "[changes expiring hinted long own]" {
 		t.Errorf("candidates %s, %v", got, err)
 	}
 
@@ -156,7 +156,7 @@ func TestAnActorInUseIsNotPruned(t *testing.T) {
 	}
 }
 
-func names(ks []replica.Statement) (out []string) {
+func statedKeys(ks []replica.Statement) (out []string) {
 	for _, st := range ks {
 		out = append(out, st.Key.Key)
 	}
