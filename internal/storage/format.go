@@ -28,8 +28,8 @@ func (d *Dir) chooseFormat(wanted int) (int, error) {
 	return max(wanted, present), nil
 }
 
-// adopt durably gives a directory of format 1 FormatLong, before there is a journal. Releases that know no journal refuse the directory from
-// then on: the next start with a journal would lose what they wrote.
+// adopt durably gives a directory of format 1 FormatLong, before there is a journal. Releases that know no journal refuse the directory
+// from then on: the next start with a journal would lose what they wrote.
 func (d *Dir) adopt() error {
 	if d.marked().Format >= FormatLong {
 		return nil
