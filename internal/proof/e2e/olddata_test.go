@@ -62,6 +62,9 @@ func openDataOf(t *testing.T, commit string, format int) {
 	if counter != nil {
 		counter.checkFormat(t, counter.primaries[0])
 	}
+	for _, p := range f.nodes[1:3] { // one of these is killed while it switches, and one of the others while it starts
+		p.env = append(p.env, "DUNLIN_DATA_FORMAT=3")
+	}
 	f.start(f.nodes...)
 	f.signal(f.nodes[0], syscall.SIGKILL)
 	f.signal(f.nodes[1], syscall.SIGKILL)
@@ -71,6 +74,11 @@ func openDataOf(t *testing.T, commit string, format int) {
 	legacy.check(t, f)
 	for _, c := range clients {
 		c.visit(t, f.nodes)
+	}
+	for i, want := range []int{2, 3, 3, 2} {
+		if got := formatOf(t, f.nodes[i]); got != want {
+			t.Errorf("the directory of %s now has format %d, want %d", f.nodes[i].name, got, want)
+		}
 	}
 }
 
