@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/proof/tier"
+	"github.com/dunlindb/dunlin/internal/storage/seen"
 )
 
 var (
@@ -53,7 +54,7 @@ var build = sync.OnceValues(func() (string, error) {
 		return *otherProgram, nil
 	}
 	path := filepath.Join(buildDir, "dunlin")
-	if out, err := exec.Command("go", "build", "-o", path, "../../../cmd/dunlin").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", seen.AuditFlag, "-o", path, "../../../cmd/dunlin").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("building the program: %w\n%s", err, out)
 	}
 	return path, nil

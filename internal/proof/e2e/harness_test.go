@@ -21,6 +21,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/fleet"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
+	"github.com/dunlindb/dunlin/internal/storage/seen"
 )
 
 // binary is the program under test. It is built once, unless DUNLIN_E2E_PROGRAM has the absolute path of a file named dunlin.
@@ -36,7 +37,7 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	binary = filepath.Join(dir, "dunlin")
-	build := exec.Command("go", "build", "-o", binary, "github.com/dunlindb/dunlin/cmd/dunlin")
+	build := exec.Command("go", "build", seen.AuditFlag, "-o", binary, "github.com/dunlindb/dunlin/cmd/dunlin")
 	build.Stderr = os.Stderr
 	if err := build.Run(); err != nil {
 		fmt.Fprintln(os.Stderr, "building the program:", err)
