@@ -76,9 +76,17 @@ func (p *Packer) Cap() int { return cap(p.buf) }
 // Unpack returns the encoded object, given the bytes that the record stores. The result is stored itself if the object is not packed, and
 // new memory otherwise. Errors wrap ErrCorrupt.
 func (h Header) Unpack(stored []byte) ([]byte, error) {
+	if h.Saved == 0 {
+		return stored, nil
+	}
+	return h.UnpackCopy(stored)
+}
+
+// UnpackCopy is Unpack that always returns new memory. So stored may be on the caller's stack.
+func (h Header) UnpackCopy(stored []byte) ([]byte, error) {
 	switch {
 	case h.Saved == 0:
-		return stored, nil
+		return bytes.Clone(stored), nil
 	case len(stored) < 2 || int(stored[0]) > len(phrases):
 		return nil, Corrupt("a packed object of %d bytes has no known method", len(stored))
 	case stored[0] == methodS2:
