@@ -45,6 +45,14 @@ func (c ownCopy) Merge(ctx context.Context, k replica.Key, o vclock.Object, opt 
 	return err
 }
 
+// mergeAll is Merge for many objects, as antientropy.Deps.MergeAll.
+func (c ownCopy) mergeAll(ctx context.Context, merges []replica.Merge) []error {
+	for i := range merges {
+		merges[i].Cold = true
+	}
+	return storage.NewBulk(c.Store).Merge(ctx, merges)
+}
+
 // healing is what the HTTP interface shows of handoff and anti-entropy.
 type healing struct{ n *Node }
 
