@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/replica"
 )
@@ -58,4 +59,40 @@ func TestFillingByRuns(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The joiner compares its empty partitions with one source. Before that answer arrives, the other sources fill it. The first exchange
+// then lists nothing, but still brings a write that only its source has, and counts for the filling.
+func TestPartitionsThatWereCopiedMeanwhileAreNotListed(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newChange(t, 2000, Options{})
+		c.adopt(c.joiner, c.moved)
+		c.know(2, c.both(), 0, 1, 2, 3, 4)
+		late, k := c.holders(c.moved[0])[0], c.keyIn(c.moved[0])
+		late.store.write(k, "only here", true, false)
+		c.setFault(func(_, to int, endpoint string) fault {
+			if to == late.index && endpoint == EndpointRoots {
+				return fault{Delay: 5 * time.Second}
+			}
+			return fault{}
+		})
+		go func() {
+			time.Sleep(time.Second)
+			for i := range 4 {
+				if i == late.index {
+					continue
+				}
+				if _, err := c.once(4, i); err != nil {
+					t.Error(err)
+				}
+			}
+		}()
+		x, err := c.once(4, late.index)
+		if err != nil || x.moved.Received != 1 || x.moved.Compared > 10 {
+			t.Errorf("%+v, %v", x.moved, err)
+		}
+		if d := c.holdsAll(c.joiner, c.moved); d != "" || len(c.filling(c.joiner)) > 0 {
+			t.Error(d, c.filling(c.joiner))
+		}
+	})
 }
