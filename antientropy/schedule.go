@@ -112,6 +112,7 @@ func (s *Syncer) scheduleLoop() {
 	var peers []ring.NodeID
 	for {
 		pause := lookEvery
+		s.courtesy.watch()
 		if e := s.deps.View.Epochs(); e != nil {
 			newReading := known != nil && known.Reading().Epoch() != e.Reading().Epoch()
 			if e != known {
