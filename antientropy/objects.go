@@ -11,7 +11,7 @@ import (
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// fetchKeys is how many objects one message moves beside clients: few, so that no client waits long behind them.
+// fetchKeys is how many objects a near exchange pushes at once, or asks for at first.
 const fetchKeys = 32
 
 // want is a key of which the peer holds something else than this node.
