@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/internal/register"
@@ -73,7 +74,8 @@ func TestARunEqualsSingleReads(t *testing.T) {
 	}
 }
 
-// storeAtRandom returns keys in the order of the index. Some are absent, corrupt, incomplete or registers. Partitions differ in their rounds.
+// storeAtRandom returns keys in the order of the index. Some are absent, corrupt, incomplete or registers.
+// Partitions differ in their rounds.
 func storeAtRandom(t *testing.T, s *Store, rnd *rand.Rand) (all []replica.Key) {
 	must(t, s.Number(t.Context(), []string{"bb"}))
 	for slice := range 4 {
@@ -207,8 +209,8 @@ func TestBulkMergeBehindAStalledCommit(t *testing.T) {
 		}})
 		synctest.Wait()
 		stall.Store(true)
-		go put(t, s, replica.Key{Bucket: "b", Key: "first"}, "v")
-		synctest.Wait()
+		s.MergeAsync(replica.Key{Bucket: "b", Key: "first"}, peerObject(1, 1, "v"), replica.MergeOptions{}, time.Hour, func(Ack, error) {})
+		time.Sleep(time.Second) // the writer loop gathers, and begins its commit
 		merges, keys := neighbourMerges(1, "b", 10, 10)
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() { synctest.Wait(); cancel() }()
