@@ -46,7 +46,7 @@ func TestCrashKeepsWhatWasAcknowledged(t *testing.T) {
 						m, _ := put(t, s, k, fmt.Sprintf("%d", i))
 						mu.Lock()
 						acked[k] = m
-						if len(acked) == 300 {
+						if len(acked) == 301 { // so seven writers have written, and each bucket has one of them
 							select {
 							case <-half:
 							default:
