@@ -188,3 +188,24 @@ func TestAListingInASessionDoesWithoutAReplicaThatHangs(t *testing.T) {
 		w.want(504, "GET", "/kv/b?sloppy=false", "", headerSession, text)
 	})
 }
+
+func TestGroupsDoNotChangeTheBytesOfAPage(t *testing.T) {
+	w := newWorld(t, Options{})
+	for i := range 100 {
+		key := fmt.Sprint("/kv/b/", []string{"k", "k", "odd", "%FF"}[i%4], i)
+		for range 1 + i%3/2 {
+			w.put(key, []string{"text\n", "\xff", ""}[i%5%3])
+		}
+	}
+	for _, accept := range []string{"application/json", web.NDJSON} {
+		body := func(older bool) (string, int64) {
+			w.kv.older = older
+			w.kv.groups.Store(0)
+			return w.want(200, "GET", "/kv/b?values=true&limit=90", "", "Accept", accept).Body.String(), w.kv.groups.Load()
+		}
+		want, none := body(true)
+		if got, groups := body(false); got != want || none != 0 || groups == 0 {
+			t.Errorf("%s, by %d groups:\n%s\nby %d:\n%s", accept, groups, got, none, want)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/dunlindb/dunlin/internal/budget"
 )
@@ -13,6 +14,8 @@ const (
 	leastKeys = 32
 	// PageCost is what the claim of a Room should hold at first.
 	PageCost = leastKeys * keyCost
+	// groupedCost is the memory for one read of a group, whose size nobody knows beforehand.
+	groupedCost = MaxGroupedValues + 2<<10
 )
 
 // ShortError means that memory was short even for the first value of a page. The caller waits until its claim holds Need bytes, and
@@ -75,18 +78,66 @@ func (r *Room) AddKeys(keys []string) {
 // Trim gives back what the finished page does not hold.
 func (r *Room) Trim() { r.claim.Set(r.keys + r.entries) }
 
+// groupSize returns for how many results of a group there is room, up to n. It returns 0 if that is less than leastGroup.
+func (r *Room) groupSize(n int) int {
+	for r != nil && !r.spare(r.keys+r.entries+n*groupedCost) {
+		if n /= 2; n < leastGroup {
+			return 0
+		}
+	}
+	return n
+}
+
 // ReadNext calls read for all keys at once, and returns the outcomes for which there is room. It returns none if the page is
 // full. If the page is still empty, the only outcome is then a *ShortError.
 func (r *Room) ReadNext(t Target, keys []string, read func(key string) (Result, error)) ([]Result, []error) {
-	if r != nil {
-		n, err := r.fit(r.service.readCosts(t, keys))
+	alone := make([]int, len(keys))
+	for i := range alone {
+		alone[i] = i
+	}
+	return r.complete(t, step{keys, make([]Result, len(keys)), alone}, read)
+}
+
+// step is the next keys of a page, of which a group may have read some.
+type step struct {
+	keys    []string
+	results []Result // one for each key
+	alone   []int    // the ascending places of the keys that have no result yet
+}
+
+// cut ends the step after n keys, and frees the later results.
+func (s *step) cut(n int) {
+	clear(s.results[n:])
+	before, _ := slices.BinarySearch(s.alone, n)
+	s.keys, s.results, s.alone = s.keys[:n], s.results[:n], s.alone[:before]
+}
+
+func (s *step) keysAlone() []string {
+	keys := make([]string, len(s.alone))
+	for j, i := range s.alone {
+		keys[j] = s.keys[i]
+	}
+	return keys
+}
+
+// complete is ReadNext for a step. It calls read only for the keys that have no result yet.
+func (r *Room) complete(t Target, s step, read func(key string) (Result, error)) ([]Result, []error) {
+	if r != nil && len(s.alone) > 0 {
+		costs := make([]int, len(s.keys))
+		for i, key := range s.keys {
+			costs[i] = EntryBytes(key, &s.results[i])
+		}
+		for j, cost := range r.service.readCosts(t, s.keysAlone()) {
+			costs[s.alone[j]] = cost
+		}
+		n, err := r.fit(costs)
 		if err != nil {
 			return []Result{{}}, []error{err}
 		}
-		keys = keys[:n]
+		s.cut(n)
 	}
-	results, errs := make([]Result, len(keys)), make([]error, len(keys))
-	ForEachKey(keys, func(i int, key string) { results[i], errs[i] = read(key) })
+	keys, results, errs := s.keys, s.results, make([]error, len(s.keys))
+	ForEachKey(s.keysAlone(), func(j int, key string) { results[s.alone[j]], errs[s.alone[j]] = read(key) })
 	if r == nil {
 		return results, errs
 	}
