@@ -154,3 +154,22 @@ func TestReadingAMinorityIsPartial(t *testing.T) {
 		}
 	}
 }
+
+func TestKeysAreCountedInTheLongestPages(t *testing.T) {
+	var counts atomic.Int32
+	c := throughProxy(t, fourBuckets(t), func(_ http.ResponseWriter, r *http.Request, _ []byte) bool {
+		switch q := r.URL.Query(); {
+		case q.Has("values"):
+			q.Set("limit", "1") // so that the backup counts
+			r.URL.RawQuery = q.Encode()
+		case q.Get("limit") == "10000":
+			counts.Add(1)
+		}
+		return false
+	})
+	opt, counted := saveOptions(), int64(0)
+	opt.Begin = func(total int64) { counted = total }
+	if must(Save(t.Context(), c, Stream{&bytes.Buffer{}}, opt)); counted != 8 || counts.Load() != 4 {
+		t.Errorf("%d keys counted in %d long pages", counted, counts.Load())
+	}
+}

@@ -174,7 +174,9 @@ func pack(packer *zstd.Encoder, lines *bytes.Buffer, t *trailer) ([]byte, error)
 	if err := appendLine(lines, stored); err != nil {
 		return nil, err
 	}
-	part := packer.EncodeAll(lines.Bytes(), append([]byte(marker), 0, 0, 0, 0))
+	part := make([]byte, len(marker)+4, len(marker)+4+lines.Len()) // a growing slice would cost as much as the packing
+	copy(part, marker)
+	part = packer.EncodeAll(lines.Bytes(), part)
 	if max(lines.Len(), len(part)) > maxPart {
 		return nil, fmt.Errorf("part %d, which ends with the key %q of bucket %q, has more than %d bytes", t.Part, t.After, t.Bucket, maxPart)
 	}

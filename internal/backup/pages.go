@@ -14,6 +14,8 @@ import (
 
 const (
 	pageTimeout = 30 * time.Second
+	// Each page costs each node a look at every partition. So a page without values has the most keys that a node allows.
+	valuesPage, keysPage = 4000, 10_000
 
 	// The client repeats a request until its deadline, so a probe begins with a short one, and doubles it.
 	firstProbe, longestProbe = 500 * time.Millisecond, 8 * time.Second
@@ -31,7 +33,9 @@ type page struct {
 func (s *saver) list(ctx context.Context, from trailer, values bool, yield func(page) error) error {
 	for _, b := range s.info.Buckets {
 		opt := s.listing(b)
-		opt.Values = values
+		if opt.Values = values; !values {
+			opt.Limit = keysPage
+		}
 		if b.Name < from.Bucket {
 			continue
 		} else if b.Name == from.Bucket {
@@ -62,7 +66,7 @@ func (s *saver) list(ctx context.Context, from trailer, values bool, yield func(
 }
 
 func (s *saver) listing(b Bucket) client.List {
-	opt := client.List{Prefix: s.Prefix, R: s.R, Limit: 4000, Timeout: pageTimeout}
+	opt := client.List{Prefix: s.Prefix, R: s.R, Limit: valuesPage, Timeout: pageTimeout}
 	if b.Properties["consistency"] == "strong" {
 		opt.R = "" // it has one way to be read
 	}
