@@ -71,7 +71,7 @@ func TestCollection(t *testing.T) {
 			write := func(i int) {
 				mu.Lock()
 				defer mu.Unlock()
-				// Some values are compressed, to either side of journalLeastStored.
+				// Some values are compressed, with or without padding.
 				value := strings.Repeat(fmt.Sprint(rnd.Uint64()), 1+rnd.IntN(60)) + noise(fmt.Sprint(i), rnd.IntN(2)*rnd.IntN(400))
 				put(t, s, key(i), value)
 				want[i] = value

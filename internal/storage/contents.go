@@ -14,8 +14,12 @@ type Contents struct {
 	growth int64 // about the bytes by which deleting all keys would enlarge the records
 }
 
-// tombstoneGrowth is what a delete may add to an object: an entry of the vector, and a note.
-const tombstoneGrowth = 96
+const (
+	// tombstoneGrowth is what a delete may add to an object: an entry of the vector, and a note.
+	tombstoneGrowth = 96
+	// A short record may grow by shortGrowth more. Its header gains an own actor, and its omitted content type frees nothing.
+	shortGrowth = 41 + 35
+)
 
 // contentsOf returns what one record counts for.
 func contentsOf(key []byte, h record.Header) Contents {
@@ -23,7 +27,11 @@ func contentsOf(key []byte, h record.Header) Contents {
 	if sweep.Empty(h.Life) {
 		c.Tombstones = 1
 	} else { // the larger an object is, the more of that growth its value pays for
-		c.Keys, c.growth = 1, int64(min(tombstoneGrowth, max(0, journalLeast-h.Stored())))
+		growth := min(tombstoneGrowth, journalLeast-h.Size)
+		if h.Short {
+			growth += shortGrowth
+		}
+		c.Keys, c.growth = 1, int64(max(0, growth))
 	}
 	return c
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/hex"
 	"errors"
-	"strings"
 	"testing"
 
 	"github.com/dunlindb/dunlin/internal/replica"
@@ -14,15 +13,14 @@ import (
 
 // A record must not become "not found", nor another record, whatever happens to its bytes.
 func TestDamagedRecordIsCorrupt(t *testing.T) {
-	t.Run("long", func(t *testing.T) { testDamagedRecord(t, FormatLong, "some value") })
-	t.Run("short", func(t *testing.T) { testDamagedRecord(t, FormatShort, "some value") })
-	t.Run("compressed", func(t *testing.T) { testDamagedRecord(t, FormatShort, strings.Repeat("some value", 200)) })
+	t.Run("long", func(t *testing.T) { testDamagedRecord(t, FormatLong) })
+	t.Run("short", func(t *testing.T) { testDamagedRecord(t, FormatShort) })
 }
 
-func testDamagedRecord(t *testing.T, format int, value string) {
+func testDamagedRecord(t *testing.T, format int) {
 	s := openMemory(t, Options{Format: format})
 	k, other := replica.Key{Partition: 1, Bucket: "b", Key: "k"}, replica.Key{Partition: 1, Bucket: "b", Key: "l"}
-	_, ack := put(t, s, k, value)
+	_, ack := put(t, s, k, "some value")
 	put(t, s, other, "another value")
 	damage := map[string]func([]byte) []byte{
 		"empty":      func([]byte) []byte { return []byte{} },

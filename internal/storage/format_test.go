@@ -13,6 +13,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/record"
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 // valueOfEachKind returns values that a directory of format 3 stores in each of its ways.
@@ -21,8 +22,8 @@ func valueOfEachKind(seed string) []string {
 		seed,                                // in the index, without a phrase
 		noise(seed, 300),                    // in the journal, without a phrase
 		noise(seed, 3000),                   // in the journal, as it is
-		strings.Repeat(seed, 3000),          // compressed, in the index
-		strings.Repeat(noise(seed, 500), 9), // compressed, in the journal
+		strings.Repeat(seed, 3000),          // compressed and padded
+		strings.Repeat(noise(seed, 500), 9), // compressed
 	}
 }
 
@@ -267,4 +268,27 @@ func TestADamagedCompressedValueIsCorruptAndHealed(t *testing.T) {
 	_, err = s.Merge(t.Context(), k, peerObject(7, 1, value), replica.MergeOptions{Heal: true})
 	must(t, err)
 	wantValues(t, s, map[replica.Key]string{k: value})
+}
+
+// The guard keeps room for the tombstones of small values. The node that deletes a key need not be the one that wrote it.
+func TestTheReserveCoversEachTombstone(t *testing.T) {
+	for _, format := range []int{FormatLong, FormatShort} {
+		s := openMemory(t, Options{Format: format, Partitions: 4})
+		<-s.forest.built
+		for size := range 100 {
+			k, o := keyOfKind("k", size), peerObject(7, 1, noise("", size))
+			o.Siblings[0].ContentType, o.Siblings[0].Stamp = "application/x-www-form-urlencoded", s.hlc.Next(s.opt.Now().UnixMilli())
+			o.Siblings[0].ID = vclock.WriteID{Key: [16]byte{1}, Body: [16]byte{2}, Client: true}
+			_, err := s.Merge(t.Context(), k, o, replica.MergeOptions{})
+			must(t, err)
+			live, _ := s.cache.Header(record.EncodeKey(k))
+			id := vclock.WriteID{Key: [16]byte{3}, Body: [16]byte{4}, Client: true}
+			mustMint(t, s, k, vclock.Write{Deleted: true, LastWriteWins: true, ID: id})
+			dead, _ := s.cache.Header(record.EncodeKey(k))
+			grown, kept := dead.Len()+dead.Stored()-live.Len()-live.Stored(), contentsOf(nil, live).growth
+			if !dead.Life.Deleted || int64(grown) > kept {
+				t.Fatalf("format %d: a value of %d bytes grows by %d, and the guard keeps %d", format, size, grown, kept)
+			}
+		}
+	}
 }

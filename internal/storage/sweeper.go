@@ -118,7 +118,7 @@ func (w *Sweeper) committed(e *entry) {
 	if e.hint {
 		w.hints.Note(e.key, sweep.HeaderDue(e.header))
 	}
-	if e.header.Size >= journalLeast {
+	if e.header.Journaled {
 		w.reminders.Set(sweep.Task{Key: e.key, Size: e.header.Size}, w.hiddenDue(e.rec.Object, 0))
 	}
 }

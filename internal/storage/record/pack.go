@@ -9,9 +9,13 @@ import (
 
 // A packed object is shorter than the encoded object that it stands for. Its first byte names the method:
 //
-//	0  S2: one block follows
+//	0  S2. One byte counts the bytes of padding. The padding follows, and then one block
 //	n  the encoded object lacks phrases[n-1]. One byte says where the phrase belongs, and the rest of the object follows
 const methodS2 = 0
+
+// LeastCompressed is the length to which Pack pads a compressed object. Omitting a phrase saves at most 51 bytes. So no object of
+// 256 bytes or more is stored in less than LeastCompressed.
+const LeastCompressed = 202
 
 const (
 	// compressFrom is the length of an encoded object from which S2 is tried. S2 saves about a tenth of a JSON value of 200 bytes.
@@ -62,12 +66,16 @@ func (p *Packer) Pack(object []byte) []byte {
 
 func (p *Packer) compress(object []byte) []byte {
 	room := s2.MaxEncodedLen(len(object))
-	p.buf = append(slices.Grow(p.buf[:0], 1+room), methodS2)
-	block := s2.Encode(p.buf[1:1+room], object) // writes to the given bytes, because they are enough
-	if 1+len(block) > len(object)-len(object)/leastSaving {
+	p.buf = append(slices.Grow(p.buf[:0], 2+room), methodS2, 0)
+	b := p.buf[:2+len(s2.Encode(p.buf[2:2+room], object))] // Encode writes to the given bytes, because they are enough
+	if len(b) > len(object)-len(object)/leastSaving {
 		return object
 	}
-	return p.buf[:1+len(block)]
+	if padding := LeastCompressed - len(b); padding > 0 {
+		b = slices.Insert(b, 2, make([]byte, padding)...)
+		b[1] = byte(padding)
+	}
+	return b
 }
 
 // Cap returns the bytes of memory that the Packer keeps.
@@ -87,13 +95,13 @@ func (h Header) UnpackCopy(stored []byte) ([]byte, error) {
 	switch {
 	case h.Saved == 0:
 		return bytes.Clone(stored), nil
-	case len(stored) < 2 || int(stored[0]) > len(phrases):
-		return nil, Corrupt("a packed object of %d bytes has no known method", len(stored))
+	case len(stored) < 2 || int(stored[0]) > len(phrases) || int(stored[1]) > len(stored)-2:
+		return nil, Corrupt("a packed object of %d bytes has an unknown method, or ends early", len(stored))
 	case stored[0] == methodS2:
-		return decompress(stored[1:], h.Size)
+		return decompress(stored[2+int(stored[1]):], h.Size)
 	}
 	phrase, at, rest := phrases[stored[0]-1], int(stored[1]), stored[2:]
-	if at > len(rest) || len(rest)+len(phrase) != h.Size {
+	if len(rest)+len(phrase) != h.Size {
 		return nil, Corrupt("a packed object of %d bytes does not give %d", len(stored), h.Size)
 	}
 	return slices.Concat(rest[:at], phrase, rest[at:]), nil
