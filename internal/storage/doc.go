@@ -28,6 +28,8 @@
 //   - The index is trusted for speed only: every record has its own magic, length and checksum. What it had not written to its
 //     tables when the process ended comes from the journal.
 //   - While the names count as complete, every record has its name. A name may lack its record.
+//   - The filter of keys has each key before a commit creates its record.
+//   - A directory has short records only after dunlin.json durably says format 3.
 //   - A segment of the journal is deleted when the index refers to nothing in it and no crash needs it any more.
 //
 // # Files
@@ -38,6 +40,7 @@
 // # Parts
 //
 // Package record encodes a record, cache keeps recently used records in memory, and diskguard refuses writes before the disk is full.
+// Package names orders a bucket's keys for listings, and seen rules out keys that the store cannot have.
 // Package agenda remembers where work is due, and sweep decides what a record may lose.
 //
 // # Goroutines
