@@ -2,6 +2,9 @@ package seen
 
 import (
 	"fmt"
+	"os"
+	"reflect"
+	"strings"
 	"testing"
 )
 
@@ -50,4 +53,15 @@ func TestAnAuditPanicsAtAWrongAnswer(t *testing.T) {
 		}
 	}()
 	f.Absent(key(3), func() bool { return true })
+}
+
+// The linker ignores a flag that names no variable.
+func TestTheStagesOfCIBuildWithTheAudit(t *testing.T) {
+	lib, err := os.ReadFile("../../../.ci/lib")
+	if err != nil || !strings.Contains(string(lib), "audit="+AuditFlag+"\n") {
+		t.Errorf(".ci/lib does not set audit to %s: %v", AuditFlag, err)
+	}
+	if want := reflect.TypeFor[Filter]().PkgPath() + ".audit=on"; !strings.HasSuffix(AuditFlag, want) {
+		t.Errorf("%s does not end with %s", AuditFlag, want)
+	}
 }
