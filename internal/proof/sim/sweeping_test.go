@@ -1,7 +1,9 @@
 package sim
 
 import (
+	"encoding/base64"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"strings"
 	"testing"
@@ -10,7 +12,12 @@ import (
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
-var largeDocument = `{"v":"` + strings.Repeat("x", 20_000) + `"}`
+// largeDocument has 20,000 characters that a node cannot compress.
+var largeDocument = func() string {
+	b := make([]byte, 15_000)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b) // never fails
+	return `{"v":"` + base64.RawURLEncoding.EncodeToString(b) + `"}`
+}()
 
 // sum adds up a metric of some members.
 func (w ward) sum(metric string, members ...*member) float64 {
