@@ -47,8 +47,9 @@ func (c *Client) Call(ctx context.Context, to ring.NodeID, endpoint string, body
 func (c *Client) send(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error) {
 	c.called(endpoint)
 	c.unanswered.called(to)
-	defer c.unanswered.ended(to)
-	return c.opt.Caller.Call(ctx, to, endpoint, body)
+	b, err := c.opt.Caller.Call(ctx, to, endpoint, body)
+	c.unanswered.ended(to, err)
+	return b, err
 }
 
 // CallAsync is the non-blocking form of Call; see Caller.
@@ -56,7 +57,7 @@ func (c *Client) CallAsync(to ring.NodeID, endpoint string, body []byte, limit t
 	c.called(endpoint)
 	c.unanswered.called(to)
 	return c.opt.Caller.CallAsync(to, endpoint, body, limit, func(b []byte, err error) {
-		c.unanswered.ended(to)
+		c.unanswered.ended(to, err)
 		c.recordOutcome(to, err)
 		done(b, err)
 	})

@@ -88,3 +88,20 @@ func TestARefusedTryRaisesNoSuspicion(t *testing.T) {
 		}
 	})
 }
+
+// Hedged reads and listings cancel their calls to a frozen peer, while a write waits for it.
+func TestCancelledCallsAreNoSignOfLife(t *testing.T) {
+	withDetector(t, func(t *testing.T, d *Detector, l *line) {
+		c := d.NewClient(nil)
+		l.frozen.Store(true)
+		go c.Call(t.Context(), remote, "write", nil)
+		for range 20 {
+			ctx, cancel := context.WithCancel(t.Context())
+			time.AfterFunc(100*time.Millisecond, cancel)
+			c.Call(ctx, remote, "read", nil)
+		}
+		if !d.Suspected(remote) {
+			t.Error("not suspected after 2 s without an answer")
+		}
+	})
+}

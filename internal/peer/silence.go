@@ -38,14 +38,16 @@ func (s *unansweredCalls) called(id ring.NodeID) {
 	}
 }
 
-// ended records the end of a call, with any outcome.
-func (s *unansweredCalls) ended(id ring.NodeID) {
-	now := time.Now()
+// ended records the end of a call. A call that was given up, or never sent, does not end the peer's silence.
+func (s *unansweredCalls) ended(id ring.NodeID, err error) {
+	now, heard := time.Now(), !Expired(err) && !NotSent(err)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.peers[id]
 	p.calls--
-	p.since = now
+	if heard {
+		p.since = now
+	}
 }
 
 // check runs when a peer's timer fires. It restarts the timer if the peer has open calls.

@@ -19,7 +19,7 @@ func TestSilenceIsDoubted(t *testing.T) {
 			s.called(id)
 			s.called(id)
 			time.Sleep(SlowCall - time.Millisecond)
-			s.ended(id)
+			s.ended(id, nil)
 		}
 		last := time.Since(begin)
 		if len(doubts) > 0 {
@@ -30,7 +30,7 @@ func TestSilenceIsDoubted(t *testing.T) {
 			t.Error("not doubted in time")
 		}
 		for range 10 {
-			s.ended(id)
+			s.ended(id, nil)
 		}
 		time.Sleep(10 * SlowCall)
 		synctest.Wait()

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
@@ -248,6 +249,38 @@ func TestAFeedDoesNotWaitForAPeerThatFailedLately(t *testing.T) {
 		defer away(false)
 		w.expect(asked, "GET /changes/fed", "", atOnce, 200, `"k"`)
 		w.expect(asked, "GET /kv/fed", "", atOnce, 200, `"k"`)
+	})
+}
+
+// A listing cancels its call to a shaky member once the others have answered. If that counted as an answer, steady listings would hide
+// an absence. The member's probation would then end before its next absence, and writes would be forwarded to it.
+func TestListingsDoNotHideAnAbsence(t *testing.T) {
+	inWard(t, 5, func(w ward) {
+		asked := w.members[0]
+		away := w.cutter((&strike{w: w.world}).around(w.members[2], false))
+		absence := func(client func(put string)) {
+			var clients sync.WaitGroup
+			defer clients.Wait()
+			away(true)
+			defer away(false)
+			for range 30 { // a suspicion takes 1.5 s from the first write that goes to the member
+				put := fmt.Sprint("PUT /kv/b/k", w.since().Milliseconds())
+				clients.Go(func() { client(put) })
+				time.Sleep(100 * time.Millisecond)
+			}
+		}
+		absence(func(put string) { timed(t, w.world, asked, put, "v") }) // the nodes do not know the member yet, so a write may fail
+		for range 8 {
+			time.Sleep(peer.Probation * 2 / 3)
+			absence(func(put string) {
+				w.expect(asked, put, "v", prompt, 204, "")
+				for _, m := range w.members {
+					if m != w.members[2] {
+						w.expect(m, "GET /kv/empty", "", prompt, 200, "")
+					}
+				}
+			})
+		}
 	})
 }
 
