@@ -34,6 +34,7 @@ var changes = []fault{
 	{"region add", (*strike).addRegion},
 	{"region drop", (*strike).dropRegion},
 	{"region lost", (*strike).loseRegion},
+	{"cancel join", (*strike).cancelJoin},
 }
 
 // See firstFaults.
@@ -144,20 +145,6 @@ func (s *strike) update() {
 	}
 	s.w.count(s.name, "%s %s", m.name, what)
 	s.during(func() { s.w.ask(via, s.patience(), "update/"+m.name+"?"+what) }, m, via)
-}
-
-func (s *strike) cancel() {
-	if via := s.someone(nil); via != nil {
-		s.w.count(s.name, "by %s", via.name)
-		s.during(func() {
-			back := s.w.base(via)
-			if epoch := s.w.ask(via, s.patience(), "cancel"); epoch > 0 && back != nil && s.w.base(via).same(back) {
-				s.w.mu.Lock()
-				s.w.back[epoch] = back
-				s.w.mu.Unlock()
-			}
-		}, via)
-	}
 }
 
 // rivals are two operators who ask for different changes. When all may have voted for the first one's, nobody hears any more

@@ -332,30 +332,6 @@ func (w *world) whole() error {
 	return w.sameRings(present)
 }
 
-// wentBack says whether a node goes by an epoch that was a cancelling, and did not bring back what was before.
-func (w *world) wentBack(m *member) error {
-	w.mu.Lock()
-	some := len(w.back) > 0
-	w.mu.Unlock()
-	if !some {
-		return nil
-	}
-	now := w.base(m)
-	if now == nil {
-		return nil
-	}
-	w.mu.Lock()
-	was := w.back[now.Epoch]
-	w.mu.Unlock()
-	if was == nil {
-		return nil
-	}
-	if before, after := was.owners(len(now.Owners)), now.owners(len(now.Owners)); before != after {
-		return fmt.Errorf("epoch %d was to bring epoch %d back, with owners %s, and has %s", now.Epoch, was.Epoch, before, after)
-	}
-	return nil
-}
-
 // through says what a node knows of changes that go on, or has still to drop.
 func (w *world) through(m *member) error {
 	var tr struct {

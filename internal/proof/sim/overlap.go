@@ -257,4 +257,4 @@ func (o *overlapping) leave() {
 	}
 }
 
-func (o *overlapping) cancel() { o.w.ask(o.via, 5*time.Second, "cancel") }
+func (o *overlapping) cancel() { o.w.cancel(o.via, 5*time.Second) }

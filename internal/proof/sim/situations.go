@@ -25,6 +25,7 @@ var situations = []situation{
 	{"members", 8, 1048, (*Plan).drawMembers},
 	{"reads", 5, 1049, (*Plan).drawReads},
 	{"reaping", 5, 1050, (*Plan).drawReaping},
+	{"cancellations", 3, 1101, (*Plan).drawCancellations},
 	{"clocks", 5, 1051, (*Plan).drawClocks},
 	{"copies", 0, 1052, (*Plan).drawCopies},
 	{"regions", 6, 1054, (*Plan).drawRegions},
