@@ -74,18 +74,31 @@ func (b *busyKey) secondEffect(req PutRequest) bool {
 	return false
 }
 
+// forgetRequests empties each node's memory of requests, as a restart does.
+func (b *busyKey) forgetRequests() {
+	synctest.Wait()
+	for _, n := range b.own {
+		n.c.attempts, n.replaced = recall.Attempts{}, recall.Replaced{}
+	}
+}
+
 // wantNoSecondEffect runs a story with 20 sets of ids, under both policies. The story returns a request that was acknowledged and replaced.
+// Each set runs with and without the nodes' memory of requests, because that memory hides what the key has forgotten.
 func wantNoSecondEffect(t *testing.T, policies []bool, story func(b *busyKey) PutRequest) {
 	for _, lww := range policies {
 		t.Run(fmt.Sprint("lww=", lww), func(t *testing.T) {
-			const runs = 20
+			const runs = 40
 			failed := 0
-			for salt := range runs {
+			for run := range runs {
 				synctest.Test(t, func(t *testing.T) {
 					w := newWorld(t, 3)
 					defer w.close()
-					b := newBusyKey(w, lww, salt)
-					if b.secondEffect(story(b)) {
+					b := newBusyKey(w, lww, run/2)
+					req := story(b)
+					if run%2 == 1 {
+						b.forgetRequests()
+					}
+					if b.secondEffect(req) {
 						failed++
 					}
 				})
