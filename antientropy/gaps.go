@@ -16,7 +16,7 @@ const comparedFor = 5 * time.Minute
 type Gaps struct {
 	Filling    []int // marked as filling
 	Damaged    []int // marked as damaged, or with records that wait to be healed
-	Uncompared []int // marked as behind, or not compared with each other primary since both are up, or for comparedFor
+	Uncompared []int // marked as behind, or not compared with each other primary since both are up and the disk works, or for comparedFor
 }
 
 // comparisons records when this node last took over all that a peer held of a partition.
@@ -24,6 +24,19 @@ type comparisons struct {
 	mu    sync.Mutex
 	began map[agreement]time.Time // of the exchange
 	ring  *ring.Ring              // the one that began was last adjusted to
+
+	missing   bool      // the disk misses writes
+	recovered time.Time // when the disk last stopped missing writes
+}
+
+// noteDisk records whether the disk misses writes. Only a comparison that begins after the disk's recovery vouches for a partition.
+func (c *comparisons) noteDisk(missing bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.missing && !missing {
+		c.recovered = time.Now()
+	}
+	c.missing = missing
 }
 
 func (c *comparisons) note(p int, peer ring.NodeID, began time.Time) {
@@ -61,7 +74,8 @@ func (c *comparisons) follow(r *ring.Ring, self ring.NodeID) {
 func (c *comparisons) since(p int, peer ring.NodeID, t time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return !c.began[agreement{p, peer}].Before(t)
+	began := c.began[agreement{p, peer}]
+	return !c.missing && !began.Before(c.recovered) && !began.Before(t)
 }
 
 // Gaps returns what this node's copies may lack. It does not touch the disk.

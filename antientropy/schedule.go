@@ -113,6 +113,7 @@ func (s *Syncer) scheduleLoop() {
 	for {
 		pause := lookEvery
 		s.courtesy.watch()
+		s.compared.noteDisk(s.deps.MissesWrites())
 		if e := s.deps.View.Epochs(); e != nil {
 			newReading := known != nil && known.Reading().Epoch() != e.Reading().Epoch()
 			if e != known {

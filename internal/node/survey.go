@@ -33,6 +33,11 @@ func (n *Node) joinSurvey() {
 	n.registry.MustRegister(&surveyCollector{surveyor: n.surveyor, view: v})
 }
 
+// missesWrites reports whether the disk is stalled, failing, or too full for other nodes' writes.
+func (n *Node) missesWrites() bool {
+	return n.health.Verdict().Disk.Sickness != "" || n.store.Status().FullReplica
+}
+
 // ownReport lists the partitions that this node has a reason to doubt.
 func (n *Node) ownReport(v view) (r survey.Report) {
 	if c, known := v.store.Contents(); known {
