@@ -60,7 +60,7 @@ func (w *world) cancel(via *member, patience time.Duration) {
 	}
 }
 
-// wentBack says whether a node goes by an epoch that was a cancelling, and did not bring back what was before.
+// wentBack returns an error if a node uses the epoch of a cancellation that did not restore the former owners.
 func (w *world) wentBack(m *member) error {
 	w.mu.Lock()
 	some := len(w.back) > 0
