@@ -79,10 +79,13 @@ func isBadRecord(err error) bool {
 // InputError is a fault of the input that ends an import. Another run on the same input fails again.
 type InputError struct{ error }
 
-// sniffed is how many bytes are used to recognise the format.
-const sniffed = 256 << 10
+const (
+	sniffed = 256 << 10 // most bytes that are used to recognise the format
+	nearby  = 4 << 10   // bytes after the first line in which the header or the first record is expected
+)
 
 // open recognises the encoding and the format of in. If the first line decides that, open waits for no further input.
+// Otherwise open waits for a fixed number of bytes, so that the timing of a pipe cannot change the result.
 func (s *source) open(in io.Reader) (recordReader, error) {
 	decoded, err := decodeText(in, s.Charset)
 	if err != nil {
@@ -104,6 +107,8 @@ func (s *source) open(in io.Reader) (recordReader, error) {
 	case first[0] == '{':
 		if !json.Valid([]byte(first)) {
 			head, _ = text.Peek(sniffed)
+		} else if s.missingField(head) != nil {
+			head, _ = text.Peek(len(head) + nearby)
 		}
 		if err := s.missingField(head); err != nil {
 			return nil, err
@@ -113,7 +118,11 @@ func (s *source) open(in io.Reader) (recordReader, error) {
 		}
 		return lines, nil
 	}
-	h, found := s.findHeader(head[:bytes.LastIndexByte(head, lines.end)+1], lines.end) // the last line may have arrived in part
+	h, found := s.findHeader(wholeLines(head, lines.end), lines.end)
+	if !found {
+		head, _ = text.Peek(len(head) + nearby)
+		h, found = s.findHeader(wholeLines(head, lines.end), lines.end)
+	}
 	if !found {
 		head, _ = text.Peek(sniffed)
 		if bytes.Contains(head, []byte{lines.end, '{'}) { // only the first line is no record
@@ -164,16 +173,21 @@ func (s *source) missingField(head []byte) error {
 	return nil
 }
 
-// firstLine returns the first line that is not blank, trimmed, and all bytes that have arrived. It consumes nothing.
+// firstLine returns the first line that is not blank, trimmed, and the input up to the end of that line. It consumes nothing.
 func firstLine(r *bufio.Reader) (line string, head []byte) {
 	for {
 		_, err := r.Peek(r.Buffered() + 1)
 		head, _ = r.Peek(r.Buffered())
-		text, _, ended := bytes.Cut(bytes.TrimLeft(head, " \t\r\n"), []byte("\n"))
+		text, rest, ended := bytes.Cut(bytes.TrimLeft(head, " \t\r\n"), []byte("\n"))
 		if ended || err != nil {
-			return string(bytes.TrimSpace(text)), head
+			return string(bytes.TrimSpace(text)), head[:len(head)-len(rest)]
 		}
 	}
+}
+
+// wholeLines returns head without an unfinished last line.
+func wholeLines(head []byte, lineEnd byte) []byte {
+	return head[:bytes.LastIndexByte(head, lineEnd)+1]
 }
 
 // shorten cuts a text for a message, between two characters.

@@ -162,6 +162,38 @@ func TestFaultyRecordsArePassedOver(t *testing.T) {
 	}
 }
 
+func TestAPipeIsReadLikeAFile(t *testing.T) {
+	for text, last := range map[string]string{
+		"Devices\nkey,value\n{6B29FC40},on\n":                    "{6B29FC40}=on",
+		`{"exported":"Monday"}` + "\n" + `{"key":"a","value":1}`: "a=1",
+	} {
+		file := readAll(keyValue, text)
+		if file[len(file)-1] != last {
+			t.Errorf("%q: got %q, want %q last", text, file, last)
+		}
+		for cut := range len(text) {
+			pipe := readFrom(keyValue, io.MultiReader(strings.NewReader(text[:cut]), strings.NewReader(text[cut:])))
+			if !cmp.Equal(file, pipe) {
+				t.Errorf("%q, then %q:\n got %q\nwant %q", text[:cut], text[cut:], pipe, file)
+				break
+			}
+		}
+	}
+}
+
+func TestAFirstLineThatShowsTheFormatIsEnough(t *testing.T) {
+	for _, first := range []string{"key,value\n", "\r\nkey;value\r\n", `{"key":"a","value":1}` + "\n"} {
+		later := strings.NewReader("\n")
+		s := &source{Source: keyValue}
+		if _, err := s.open(io.MultiReader(strings.NewReader(first), later)); err != nil {
+			t.Errorf("%q: %v", first, err)
+		}
+		if later.Len() == 0 {
+			t.Errorf("%q: open waited for more input", first)
+		}
+	}
+}
+
 func TestFieldsThatAreNotStoredAreNamedOnce(t *testing.T) {
 	wantRead(t, keyValue, `{"key":"a","value":1,"context":"x","city":null}`+"\n"+strings.Repeat(`{"key":"b","value":2,"city":"Porto"}`+"\n", 2),
 		"a=1", `note: "city" is not stored; --raw stores whole records`, "b=2", "b=2")
@@ -241,7 +273,7 @@ func FuzzRead(f *testing.F) {
 	for _, text := range []string{
 		`{"key":1,"value":"dg==","encoding":"base64"}`, `[{"key":"k","siblings":[{"value":{"a":[1,"]"]}}]}]`,
 		"title\nkey;value\r\n\"a\"\"\"; \"b\r\n\"\n", "key\tvalue\ra\t\"b\"c", "\xff\xfek\x00e\x00y\x00\n\x00=\xd8",
-		"0\rkey\n\"",
+		"0\rkey\n\"", "0\n{\nkey\n", "{}\n{\"key\":1,\"value\":2}\n",
 	} {
 		f.Add(text, true)
 		f.Add(text, false)
