@@ -1,7 +1,6 @@
 package kv
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 
@@ -45,54 +44,61 @@ func (s *Service) overQuota(w *Write) error {
 	return nil
 }
 
-// passesQuota accepts the retry of a write that was done.
+// passesQuota accepts a write that replaces at least as many bytes as it brings, and the retry of a write that was done.
 func (p *plain) passesQuota(ctx context.Context, w Write) (bool, error) {
-	if w.IdempotencyKey == "" {
+	if mayReplace := p.lastWriteWins || w.HasContext || w.mayReadContext(); !mayReplace && w.IdempotencyKey == "" {
 		return false, nil
 	}
 	w.id = w.newID()
 	req := p.readRequest(&w)
-	req.Request = w.id
+	if w.id.Client {
+		req.Request = w.id
+	}
 	got, err := p.coordinator.Get(ctx, req)
 	if err != nil {
 		return false, &ReadError{err}
 	}
-	return p.applied(&w, got)
+	if earlier, err := p.applyRead(&w, got); earlier != nil || err != nil {
+		return earlier != nil, err
+	}
+	replaces, freed := false, 0
+	for _, s := range got.Object.Answer(p.now().UnixMilli(), p.lastWriteWins).Live {
+		if p.lastWriteWins || w.Context.Vector.Covers(s.Dot) {
+			replaces, freed = true, freed+len(s.Value)
+		}
+	}
+	return replaces && len(w.Value) <= freed, nil
 }
 
-// passesQuota accepts a removal, and the retry of a change that was done.
+// passesQuota accepts a change that does not enlarge its key's value, and the retry of a change that was done.
 func (t *typed) passesQuota(ctx context.Context, w Write) (bool, error) {
 	change, err := w.parseChange()
 	if err != nil {
 		return false, err
 	}
-	if removes := change.OnlyRemoves(); removes || w.IdempotencyKey == "" {
-		return removes, nil
+	if change.OnlyRemoves() {
+		return true, nil
 	}
 	got, err := t.coordinator.Get(ctx, t.readRequest(&w))
 	if err != nil {
 		return false, &ReadError{err}
 	}
-	return crdt.HasReceipt(got.Object, w.Props.Type, w.changeID(change), t.now().UnixMilli()), nil
+	now := t.now().UnixMilli()
+	if !change.Enlarges(got.Object, now) || w.IdempotencyKey != "" && crdt.HasReceipt(got.Object, w.Props.Type, w.changeID(change), now) {
+		return true, nil
+	}
+	return false, w.Conditions.check(t.view(got.Object), got)
 }
 
-// passesQuota accepts a conditional write that does not enlarge its key, such as the renewal of a lock. A read of a register shows no
-// earlier attempts, so passesQuota also accepts what looks like a retry and takes no room.
+// passesQuota accepts an addition to a number, and a value that is no larger than the present one. That includes the retry of a write
+// that the key still shows.
 func (l *linearizable) passesQuota(ctx context.Context, w Write) (bool, error) {
-	match := w.Conditions.Match
-	if match == nil && w.IdempotencyKey == "" {
-		return false, nil
-	}
 	now, err := l.read(ctx, Read{Target: w.Target})
-	switch {
-	case err != nil:
+	if err != nil {
 		return false, &ReadError{err}
-	case match != nil: // the register refuses a mismatch, so a holder learns that its lock is lost
-		return !match.contain(now.View) || len(w.Value) <= now.Bytes, nil
-	case !now.Found():
-		return false, nil
-	case w.Change != "":
-		return w.Since != nil, nil
 	}
-	return bytes.Equal(w.Value, now.Live[0].Value), nil
+	if match := w.Conditions.Match; match != nil && !match.contain(now.View) {
+		return true, nil // the register refuses the write, so a holder learns that its lock is lost
+	}
+	return now.Found() && (w.Change != "" || len(w.Value) <= now.Bytes), nil
 }

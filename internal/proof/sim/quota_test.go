@@ -44,7 +44,7 @@ func TestAFullBucketOpensAfterDeletesAndExpiry(t *testing.T) {
 			if !w.putOnce(path+"a", "1", "first") {
 				t.Errorf("%s: the retry is a new write", bucket)
 			}
-			if status, _, body := w.sendWith(m, "PUT", path+"a?since=0", "2", http.Header{"Idempotency-Key": {"never done"}}); status != 507 {
+			if status, _, body := w.sendWith(m, "PUT", path+"b?since=0", "2", http.Header{"Idempotency-Key": {"never done"}}); status != 507 {
 				t.Errorf("%s: the retry of a write that was not done: %d %s", bucket, status, body)
 			}
 			w.expect(m, "GET /cluster/events", "", atOnce, 200, "Bucket "+bucket+" has reached")
@@ -76,9 +76,9 @@ func TestAFullBucketTakesRemovalsAndRenewals(t *testing.T) {
 		w.putOnce("/kv/doc/k", `{"a":{"b":1}}`, "2")
 		_, taken, _ := w.sendWith(m, "PUT", "/kv/locks/k?ttl=1m", "me", http.Header{"If-None-Match": {"*"}})
 		time.Sleep(quotaDelay)
-		w.expect(m, "POST /kv/set/k", `{"remove":["a"],"add":["c"]}`, atOnce, 507, quotaProblem)
+		w.expect(m, "POST /kv/set/k", `{"remove":["a"],"add":["c","d"]}`, atOnce, 507, quotaProblem)
 		w.expect(m, "POST /kv/set/k", `{"remove":["a"]}`, atOnce, 204, "")
-		w.expect(m, "PATCH /kv/doc/k", `{"a":{},"ab":null}`, atOnce, 507, quotaProblem)
+		w.expect(m, "PATCH /kv/doc/k", `{"c":{},"cd":null}`, atOnce, 507, quotaProblem)
 		w.expect(m, "PATCH /kv/doc/k", `{"a":{"b":null}}`, atOnce, 204, "")
 		for _, c := range []struct {
 			value  string
@@ -90,4 +90,63 @@ func TestAFullBucketTakesRemovalsAndRenewals(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAFullBucketTakesWritesThatEnlargeNoValue(t *testing.T) {
+	type write struct {
+		request, body string
+		header        string // Dunlin-Context or If-Match: sent as a read gives it
+		status        int
+	}
+	for kind, c := range map[string]struct {
+		value  string
+		writes []write
+	}{
+		`"ttl":null`: {"tea", []write{
+			{"PUT k?replace=true&ttl=1h", "rum", "", 204}, {"PUT k", "gin", "Dunlin-Context", 204}, {"PUT k", "ale", "If-Match", 204},
+			{"PUT k", "", "", 507}, {"PUT k?replace=true", "milk", "", 507}, {"PUT new?replace=true", "", "", 507},
+		}},
+		`"conflict":"lww"`: {"tea", []write{{"PUT k", "rum", "", 204}, {"PUT k", "milk", "", 507}, {"PUT new", "", "", 507}}},
+		`"consistency":"strong"`: {"10", []write{
+			{"PUT k", "99", "", 204}, {"PUT k", "100", "", 507}, {"POST k?add=1", "", "", 200},
+			{"POST new?add=1", "", "", 507}, {"PUT new", "", "", 507},
+		}},
+		`"type":"counter"`: {"9", []write{{"POST k?add=1", "", "", 200}, {"PUT k", "100", "", 204}, {"POST new?add=1", "", "", 507}}},
+		`"type":"set"`: {`["a","b"]`, []write{
+			{"POST k", `{"add":["a"]}`, "", 204}, {"POST k", `{"remove":["a"],"add":["c"]}`, "", 204}, {"PUT k", `["x","y"]`, "", 204},
+			{"POST k", `{"add":["z"]}`, "", 507}, {"PUT new", `[]`, "", 507},
+		}},
+		`"type":"document"`: {`{"a":1}`, []write{
+			{"PATCH k", `{"a":2}`, "", 204}, {"PATCH k?ttl=1h", `{}`, "", 204}, {"PUT k", `{"b":1}`, "", 204},
+			{"PATCH k", `{"b":"long"}`, "", 507}, {"PATCH new", `{}`, "", 507},
+		}},
+	} {
+		inWard(t, 3, func(w ward) {
+			m := w.members[0]
+			w.must(w.makeBucket("b", `{"max_size":1,`+kind+"}"))
+			w.putOnce("/kv/b/k", c.value, "first")
+			time.Sleep(quotaDelay)
+			for i, wr := range append(c.writes, c.writes...) {
+				_, read, _ := w.sendWith(m, "GET", "/kv/b/k", "", http.Header{})
+				read.Set("If-Match", read.Get("ETag"))
+				h := http.Header{}
+				if wr.header != "" {
+					h.Set(wr.header, read.Get(wr.header))
+				}
+				if i >= len(c.writes) { // as our clients send it
+					h.Set("Idempotency-Key", fmt.Sprint(i))
+				}
+				if i == len(c.writes) {
+					w.putOnce("/kv/b/k?replace=true", c.value, "again")
+				}
+				method, key, _ := strings.Cut(wr.request, " ")
+				if status, _, body := w.sendWith(m, method, "/kv/b/"+key, wr.body, h); status != wr.status {
+					t.Errorf("%s, %+v, %v: %d %s", kind, wr, h, status, body)
+				}
+			}
+			if status, _, body := w.sendWith(m, "PUT", "/kv/b/k", c.value, http.Header{"If-Match": {`"1"`}}); status != 412 {
+				t.Errorf("%s, with an old version: %d %s", kind, status, body)
+			}
+		})
+	}
 }
