@@ -90,7 +90,7 @@ func (r *Registry) AddToken(ctx context.Context, user string, life time.Duration
 			return u, ErrNoUser
 		}
 		now := r.deps.Now()
-		u = u.forget(now).compact()
+		u = u.forget(r.deps.Passed()).compact()
 		if err := u.roomForToken(now, life); err != nil {
 			return u, err
 		}

@@ -52,6 +52,7 @@ type Deps struct {
 	Log     *slog.Logger     // nil: slog.Default
 	Now     func() time.Time // nil: time.Now
 	Machine func() time.Time // the machine's clock, if Now may be a corrected one; nil: Now
+	Passed  func() time.Time // has surely passed, even if Now has jumped ahead; nil: Now
 }
 
 // Registry holds the users. Safe for concurrent use.
@@ -79,6 +80,9 @@ func New(d Deps) (*Registry, error) {
 	if d.Machine == nil {
 		d.Machine = d.Now
 	}
+	if d.Passed == nil {
+		d.Passed = d.Now
+	}
 	r := &Registry{deps: d}
 	for _, secret := range d.Secrets {
 		for _, form := range secretForms(secret) {
@@ -92,9 +96,9 @@ func New(d Deps) (*Registry, error) {
 		What: "users", Stored: "access/", Endpoints: "access.", Most: 2 * MaxNames, // two sides of a cut may each have made MaxNames
 		Parse: func(b []byte) (record, error) {
 			u, err := parseRecord(b)
-			return u.forget(d.Now()), err
+			return u.forget(r.deps.Passed()), err
 		},
-		Merge:   func(a, b record) record { return a.merge(b).forget(d.Now()) },
+		Merge:   func(a, b record) record { return a.merge(b).forget(r.deps.Passed()) },
 		Changed: r.index,
 	})
 	return r, err

@@ -320,3 +320,14 @@ func BenchmarkIdentify(b *testing.B) {
 		})
 	}
 }
+
+func TestATokenOutlastsAJumpOfTheClock(t *testing.T) {
+	n := newWorld(t, 1).node(1)
+	n.deps.Passed = time.Now
+	token := n.add("shop", time.Hour)
+	n.ahead = 3 * time.Hour
+	n.add("shop", 0)
+	n.judges(token, ErrExpired)
+	n.ahead = 0
+	n.judges(token, nil)
+}

@@ -27,6 +27,8 @@ type Clock struct {
 
 	mu    sync.Mutex // orders changes of state
 	state atomic.Pointer[clockState]
+
+	past atomic.Pointer[Past]
 }
 
 // clockState is immutable.
@@ -44,6 +46,7 @@ func NewClock(machine func() time.Time) *Clock {
 	}
 	c := &Clock{machine: machine, origin: time.Now(), jumped: make(chan struct{}, 1)}
 	c.state.Store(&clockState{zero: machine().Round(0)})
+	c.past.Store(&Past{})
 	return c
 }
 

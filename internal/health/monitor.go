@@ -34,8 +34,8 @@ type Deps struct {
 	// Recovered receives each sickness of this node that has ended.
 	Recovered func(Sickness)
 	Log       *slog.Logger
-	// PassedBefore is a result of Passed from before this start, or the zero time.
-	PassedBefore time.Time
+	// PassedBefore is a result of Clock.Passed from before this start, or the zero value.
+	PassedBefore Past
 }
 
 // Monitor keeps a node's Verdict. It is safe for concurrent use.
@@ -45,7 +45,6 @@ type Monitor struct {
 	settled atomic.Pointer[settlement]
 	accused atomic.Pointer[[]ring.NodeID] // by this node
 	avoided atomic.Pointer[[]ring.NodeID] // of the standings
-	passed  atomic.Int64                  // see Passed; Unix milliseconds, or 0
 	wake    chan struct{}
 
 	mu      sync.Mutex
@@ -74,7 +73,8 @@ type settlement struct {
 
 // New returns a Monitor whose verdict is that all is well. Close it, also if it was not started.
 func New(d Deps) *Monitor {
-	m := &Monitor{deps: d, wake: make(chan struct{}, 1), members: map[ring.NodeID]*member{}, backing: backing{zero: d.PassedBefore}}
+	m := &Monitor{deps: d, wake: make(chan struct{}, 1), members: map[ring.NodeID]*member{}}
+	m.backing = backing{zero: d.PassedBefore.Time, wary: d.PassedBefore.Behind}
 	m.life, m.stop = context.WithCancel(context.Background())
 	m.verdict.Store(&Verdict{})
 	m.accused.Store(new([]ring.NodeID))

@@ -5,30 +5,38 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/health"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/internal/wire"
 )
 
-// The state file passedFile has a recent result of health.Monitor.Passed. A node that starts alone counts on from that time.
+// The state file passedFile has a recent result of health.Clock.Passed. A node that starts alone, or during a jump of the clocks,
+// counts on from that time. Version 1 lacks Past.Behind.
 const (
 	passedFile      = "passed"
-	passedVersion   = 1
+	passedVersion   = 2
 	savePassedEvery = time.Minute
 )
 
+// passed returns the time by which the node destroys expired data, or the zero time.
+func (n *Node) passed() time.Time { return n.clock.Passed().Time }
+
 // startSweeper lets the store drop expired values and old notes.
 func (n *Node) startSweeper(context.Context) error {
-	var saved time.Time
+	var saved health.Past
+	save := func(past health.Past) {
+		saved = past
+		_ = n.dir.Save(passedFile, wire.Marshal(passedVersion, new(past.Time.UnixMilli()), &past.Behind)) // an older time only delays sweeps
+	}
 	passed := func() (time.Time, bool) {
-		at, ok := n.health.Passed()
-		if !ok || n.gate.Ready() != nil { // an older copy of the directory must stay as it is
-			return at, false
+		past := n.clock.Passed()
+		if past.Time.IsZero() || n.gate.Ready() != nil { // an older copy of the directory must stay as it is
+			return past.Time, false
 		}
-		if at.Sub(saved).Abs() >= savePassedEvery {
-			saved = at
-			_ = n.dir.Save(passedFile, wire.Marshal(passedVersion, new(at.UnixMilli()))) // an older time only delays sweeps
+		if past.Behind != saved.Behind || past.Time.Sub(saved.Time).Abs() >= savePassedEvery {
+			save(past)
 		}
-		return at, true
+		return past.Time, true
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -36,15 +44,20 @@ func (n *Node) startSweeper(context.Context) error {
 	n.onStop(func() {
 		cancel()
 		running.Wait()
+		if past := n.clock.Passed(); past.Behind && !saved.Behind && n.gate.Ready() == nil {
+			save(past)
+		}
 	})
 	return nil
 }
 
-// passedBefore returns the time in passedFile, or the zero time if that file is missing or damaged.
-func (n *Node) passedBefore() time.Time {
+// passedBefore returns the content of passedFile, or the zero value if that file is missing or damaged.
+func (n *Node) passedBefore() health.Past {
 	var millis int64
-	if b, err := n.dir.Load(passedFile); err != nil || wire.Unmarshal(b, passedVersion, &millis) != nil {
-		return time.Time{}
+	var behind bool
+	b, err := n.dir.Load(passedFile)
+	if err != nil || wire.Unmarshal(b, passedVersion, &millis, &behind) != nil && wire.Unmarshal(b, 1, &millis) != nil {
+		return health.Past{}
 	}
-	return time.UnixMilli(millis)
+	return health.Past{Time: time.UnixMilli(millis), Behind: behind}
 }

@@ -38,6 +38,7 @@ func (s *Store) Candidates(ctx context.Context, p, limit int, now time.Time, min
 	}
 	c := candidates{
 		s: s, p: p, now: now.UnixMilli(), minAge: minAge, limit: min(limit, MaxStatements), keyRoom: MaxStatementBytes, pruneRoom: pruneBytes,
+		passed: s.opt.passed(now.UnixMilli()),
 	}
 	for scan := s.newDueScan(p, t, &t.reaping, c.now); ; {
 		resumed := t.reaping.Resumes()
@@ -55,6 +56,7 @@ type candidates struct {
 	s      *Store
 	p      int
 	now    int64
+	passed int64 // a record that expires later stays, although it may look expired now
 	minAge time.Duration
 
 	limit     int
@@ -71,7 +73,7 @@ func (c *candidates) visit(key []byte, e index.Entry) agenda.Due {
 	s := c.s
 	h, _, err := record.Decode(key, e.Value)
 	due, prune := duesOf(h).reap, h.Worn && mayPrune(h) && !h.Life.Over(c.now) && h.Size <= c.pruneRoom
-	if err != nil || h.Incomplete || !prune && !h.Life.Over(c.now) {
+	if err != nil || h.Incomplete || !prune && !h.Life.Over(c.passed) {
 		return due
 	}
 	k, err := record.DecodeKey(key)

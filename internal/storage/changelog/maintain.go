@@ -187,7 +187,7 @@ func (s *Set) cutoff(h *head) int64 {
 	case now.Sub(s.started).Abs() < trimAfterStart:
 		return 0
 	}
-	return now.Add(-h.Keep).UnixMilli()
+	return s.deps.Passed(now.UnixMilli()) - h.Keep.Milliseconds()
 }
 
 // trim deletes some entries that are too old, lack room or are below the horizon, and stores the head if that is far behind.

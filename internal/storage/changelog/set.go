@@ -49,7 +49,8 @@ type Deps struct {
 	Logged func(bucket, key string)
 
 	Now    func() time.Time
-	Random func() uint64 // never 0
+	Passed func(now int64) int64 // returns the latest Unix milliseconds up to now that have surely passed
+	Random func() uint64         // never 0
 	Log    *slog.Logger
 }
 
