@@ -46,10 +46,15 @@ func (a *api) admit(rt *route, w *recorder, r *http.Request) *web.Problem {
 			return p
 		}
 	}
-	if p = a.do(rt, w, r); p != nil && p.Gone && r.ContentLength > maxAhead { // the unread body hid that during the wait
+	if p = a.do(rt, w, r); leftUnseen(r, p) {
 		a.admission.Left(w.lane, w.queued)
 	}
 	return p
+}
+
+// leftUnseen reports whether p shows that the client has left, and an unread body hid that during the wait for a slot.
+func leftUnseen(r *http.Request, p *web.Problem) bool {
+	return p != nil && p.Gone && r.ContentLength > maxAhead
 }
 
 // leave ends a request's turn, unless it has ended already.
@@ -101,7 +106,7 @@ func (a *api) enter(w *recorder, r *http.Request) (*http.Request, *web.Problem) 
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), a.timeoutOf(r)*3/4-time.Since(start))
 	defer cancel()
-	err := a.admission.Enter(ctx, w.lane, admission.Client{Closed: r.Context().Done(), Grace: a.opt.GoneGrace})
+	err := a.admission.Enter(ctx, w.lane, a.clientOf(r))
 	w.queued = time.Since(start)
 	if errors.Is(err, admission.ErrFull) {
 		select {
@@ -117,6 +122,11 @@ func (a *api) enter(w *recorder, r *http.Request) (*http.Request, *web.Problem) 
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(a.opt.BodyTimeout)) // not every writer can
 	}
 	return r.WithContext(web.WithWaited(r.Context(), w.queued)), nil
+}
+
+// clientOf describes the sender of a request that has to wait.
+func (a *api) clientOf(r *http.Request) admission.Client {
+	return admission.Client{Closed: r.Context().Done(), Grace: a.opt.GoneGrace, Hasty: a.timeoutOf(r) < a.opt.DefaultTimeout}
 }
 
 // timeoutOf returns the timeout that a request gives, or the default one. The handler refuses a wrong timeout later.

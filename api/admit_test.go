@@ -53,8 +53,9 @@ func TestMoreRequestsThanSlotsAreAllServed(t *testing.T) {
 func TestAFullQueueRefusesInASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, release := busyWorld(t)
-		for range admission.MaxWaiting {
+		for range admission.MaxWaiting / 2 {
 			go w.do("GET", "/kv/b/none?timeout=60s", "")
+			go w.do("DELETE", "/kv/b/none?timeout=60s", "")
 		}
 		synctest.Wait()
 		start := time.Now()

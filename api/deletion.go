@@ -106,7 +106,7 @@ func (d *deletion) fallBack() {
 // deletePage lists one page of keys and deletes them.
 func (d *deletion) deletePage() (kv.Page, *web.Problem) {
 	l := d.listing
-	turn, err := d.awaitTurn(d.r.Context(), listingWork(l), maxBulkWait)
+	turn, err := d.awaitTurn(d.r, listingWork(l), maxBulkWait)
 	if err != nil {
 		return kv.Page{}, d.waitFailure(l.Bucket, true, err)
 	}

@@ -111,7 +111,8 @@ func (g *gatherer) run(lines []*groupLine, do func([]*groupLine)) {
 // inTurn does a group in a turn of its first line's bucket.
 func (g *gatherer) inTurn(lines []*groupLine, do func([]*groupLine)) {
 	a, work := g.api, bulkWork(lines[0].bucket, 1+len(lines)/linesPerSlot)
-	turn, err := a.awaitTurn(g.r.Context(), work, maxBulkWait)
+	work.Read = lines[0].op == "get"
+	turn, err := a.awaitTurn(g.r, work, maxBulkWait)
 	if err != nil {
 		for _, l := range lines {
 			g.finish(l, failed(a.waitFailure(work.Bucket, l.op != "get", err)))

@@ -19,7 +19,7 @@ func (a *api) laneOf(w *recorder, r *http.Request) (admission.Lane, *http.Reques
 		return a.batchLane(w, r)
 	case isForKeys(path) || w.route.streams:
 		if bucket, p := web.BucketOf(r); p == nil {
-			return admission.Lane{Bucket: bucket}, r
+			return admission.Lane{Bucket: bucket, Read: !writes(r.Method)}, r
 		}
 	}
 	return admission.Lane{}, r

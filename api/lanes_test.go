@@ -130,3 +130,46 @@ func TestOneWarningForEachOverload(t *testing.T) {
 		}
 	}
 }
+
+// The node does 100 requests a second. A patient job keeps 80 of them in line, and a hasty client adds 30 a second.
+func TestAHastyMinorityGetsNobodyRefused(t *testing.T) {
+	for _, hasty := range []struct {
+		method, target string
+		deadline       time.Duration
+	}{{"GET", "/kv/b/k", 400 * time.Millisecond}, {"POST", "/kv/b", 400 * time.Millisecond}, {"POST", "/kv/b?timeout=600ms", time.Minute}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, Options{MaxInFlight: 8})
+			w.put("/kv/b/k", "v")
+			w.kv.block = func(context.Context) { time.Sleep(80 * time.Millisecond) }
+			var clients sync.WaitGroup
+			var refused, late atomic.Int64
+			end := time.Now().Add(10 * time.Second)
+			for range 80 {
+				clients.Go(func() {
+					for time.Now().Before(end) {
+						if w.do("POST", "/kv/b", "v").Code != 201 {
+							refused.Add(1)
+						}
+					}
+				})
+			}
+			for pause := time.Second / 30; time.Now().Before(end); time.Sleep(pause) {
+				if hasty.method == "GET" {
+					pause = time.Second / 12 // the reserve of so small a node has one slot for the reads
+				}
+				clients.Go(func() {
+					ctx, cancel := context.WithTimeout(t.Context(), hasty.deadline)
+					defer cancel()
+					res := httptest.NewRecorder()
+					w.handler.ServeHTTP(res, httptest.NewRequestWithContext(ctx, hasty.method, hasty.target, nil))
+					if ctx.Err() != nil || res.Code >= 300 {
+						late.Add(1)
+					}
+				})
+			}
+			if clients.Wait(); refused.Load() > 0 || (late.Load() == 0) != (hasty.method == "GET") {
+				t.Errorf("%+v: %d patient requests were refused, and %d hasty ones failed", hasty, refused.Load(), late.Load())
+			}
+		})
+	}
+}

@@ -42,7 +42,15 @@ func listingWork(l kv.Listing) admission.Work {
 
 // inTurn calls do when the work of a single request has its turn. Bulk work without a timeout waits as it does for memory. Any other
 // wait is part of the timeout.
-func (a *api) inTurn(w *recorder, r *http.Request, work admission.Work, do func() *web.Problem) *web.Problem {
+func (a *api) inTurn(w *recorder, r *http.Request, work admission.Work, do func() *web.Problem) (p *web.Problem) {
+	work.Read = !writes(r.Method)
+	if forSlot, waited := web.Waited(r.Context()); waited && r.Context().Err() == nil {
+		defer func() {
+			if a.gaveUp(r, p) && !leftUnseen(r, p) {
+				a.admission.Lost(w.lane, forSlot)
+			}
+		}()
+	}
 	if turn, ok := a.turns.TryBegin(work); ok {
 		defer turn.End()
 		return do()
@@ -54,7 +62,7 @@ func (a *api) inTurn(w *recorder, r *http.Request, work admission.Work, do func(
 		limit = timeout - min(timeout/4, timeForWork) - before
 	}
 	began := time.Now()
-	turn, err := a.awaitTurn(r.Context(), work, limit)
+	turn, err := a.awaitTurn(r, work, limit)
 	waited := time.Since(began)
 	if w.queued += waited; counts {
 		w.memory.waited += waited
@@ -68,17 +76,27 @@ func (a *api) inTurn(w *recorder, r *http.Request, work admission.Work, do func(
 			return p
 		}
 	}
-	return do()
+	present := r.Context().Err() == nil // otherwise the line has counted the client
+	if p = do(); present && a.gaveUp(r, p) {
+		a.turns.Lost(work.Lane, waited)
+	}
+	return p
+}
+
+// gaveUp reports whether the client has left, or its own short timeout has ended the work. The answer must not have begun, because
+// a client that has its answer may leave, too.
+func (a *api) gaveUp(r *http.Request, p *web.Problem) bool {
+	return r.Context().Err() != nil || p != nil && p.Status == http.StatusGatewayTimeout && a.clientOf(r).Hasty
 }
 
 // operateInTurn is inTurn for one operation of a batch or a drop. The operation has its whole timeout after the wait.
 func (a *api) operateInTurn(r *http.Request, o *operation, work admission.Work, do func() (shown, *web.Problem)) (shown, *web.Problem) {
-	work.Bulk = true
+	work.Bulk, work.Read = true, o.op == "get"
 	if turn, ok := a.turns.TryBegin(work); ok {
 		defer turn.End()
 		return do()
 	}
-	turn, err := a.awaitTurn(r.Context(), work, maxBulkWait)
+	turn, err := a.awaitTurn(r, work, maxBulkWait)
 	if err != nil {
 		return shown{}, a.waitFailure(work.Bucket, o.op != "get", err)
 	}
@@ -89,8 +107,8 @@ func (a *api) operateInTurn(r *http.Request, o *operation, work admission.Work, 
 	return do()
 }
 
-func (a *api) awaitTurn(client context.Context, work admission.Work, limit time.Duration) (admission.Turn, error) {
+func (a *api) awaitTurn(r *http.Request, work admission.Work, limit time.Duration) (admission.Turn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	return a.turns.Begin(ctx, work, admission.Client{Closed: client.Done(), Grace: a.opt.GoneGrace})
+	return a.turns.Begin(ctx, work, a.clientOf(r))
 }

@@ -9,6 +9,8 @@ const (
 	badWindows = 3
 	// lossShare makes a window bad: one of so many requests is lost, and one of so many seconds of waiting is in vain.
 	lossShare = 10
+	// hastyShare is lossShare for clients that give up before the node does. Each chooses its own limit, so a minority proves nothing.
+	hastyShare = 2
 	// overloadFor is how long an overload lasts before the line tries the order of arrival again.
 	overloadFor = 30 * time.Second
 	// calm is how long a line must be empty to end its overload.
@@ -30,8 +32,8 @@ type overload struct {
 	refusals int           // that may come at once
 
 	began         time.Time     // of the window
-	arrived, lost int           // in the window
-	wasted        time.Duration // the waits of the lost requests
+	arrived, lost int           // in the window; a lost request counts lossShare or hastyShare times
+	wasted        time.Duration // the waits of the lost requests, counted likewise
 	progressed    bool          // some work of the lane has ended in the window
 	bad           int           // windows in a row
 }
@@ -58,14 +60,21 @@ func (o *overload) shedNow(now time.Time) bool {
 
 func (o *overload) admit() { o.refusals = min(o.refusals+refusalsPerTurn, maxRefusals) }
 
-func (o *overload) lose(wait time.Duration) { o.lost, o.wasted = o.lost+1, o.wasted+wait }
+// lose counts a request that has waited in vain.
+func (o *overload) lose(wait time.Duration, hasty bool) {
+	share := lossShare
+	if hasty {
+		share = hastyShare
+	}
+	o.lost, o.wasted = o.lost+share, o.wasted+wait*time.Duration(share)
+}
 
 // leave counts a client that has left after a wait.
 func (o *overload) leave(wait time.Duration) {
 	if wait < minPatience {
 		return
 	}
-	if o.lose(wait); o.patience == 0 {
+	if o.lose(wait, true); o.patience == 0 {
 		o.patience = wait
 	}
 	o.patience += (wait - o.patience) / 16
@@ -78,7 +87,7 @@ func (o *overload) arrive(now time.Time, waiters int) {
 	}
 	waited := time.Duration(waiters) * now.Sub(o.began)
 	switch {
-	case o.lost*lossShare < o.arrived || o.wasted*lossShare < waited || o.active(now):
+	case o.lost < o.arrived || o.wasted < waited || o.active(now):
 		o.bad = 0
 	case o.progressed: // during a stall, no other order would help
 		o.bad++

@@ -18,6 +18,7 @@ var (
 // Lane names the requests that wait together.
 type Lane struct {
 	Bucket string
+	Read   bool // so reads do not wait behind the writes of their bucket
 	Bulk   bool // the requests are large, or parts of a long job; they keep their order, and never get ErrShed
 }
 
@@ -25,6 +26,7 @@ type Lane struct {
 type Client struct {
 	Closed <-chan struct{} // ready when the client has closed its connection, or only its sending side
 	Grace  time.Duration   // how long the request waits even so
+	Hasty  bool            // the client has chosen a shorter timeout than the node's
 }
 
 // queue shares some room between lanes. The lane that uses least goes first. The unexported methods but wait need mu.
@@ -72,6 +74,15 @@ func (q *queue) Left(lane Lane, wait time.Duration) {
 	defer q.mu.Unlock()
 	if l := q.lines[lane]; l != nil {
 		l.overload.leave(wait)
+	}
+}
+
+// Lost records that a request has waited in vain: its client left during the work, or the timeout of a Hasty client ended then.
+func (q *queue) Lost(lane Lane, wait time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if l := q.lines[lane]; l != nil {
+		l.overload.lose(wait, true)
 	}
 }
 
@@ -159,7 +170,7 @@ func (q *queue) wait(ctx context.Context, w *waiter, c Client) error {
 		return nil // admitted meanwhile
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		q.lines[w.lane].overload.lose(time.Since(w.came))
+		q.lines[w.lane].overload.lose(time.Since(w.came), c.Hasty)
 	}
 	q.remove(w, time.Now())
 	return err
@@ -221,7 +232,7 @@ func (l *line) next(now time.Time) *waiter {
 // overflow counts a request for which the line has no room. If the line moves fast, that is no reason to change its order.
 func (l *line) overflow(now time.Time) {
 	if oldest := l.waiters.Front(); oldest != nil && now.Sub(oldest.Value.(*waiter).came) > longWait {
-		l.overload.lose(now.Sub(oldest.Value.(*waiter).came))
+		l.overload.lose(now.Sub(oldest.Value.(*waiter).came), false)
 	}
 	l.overload.arrive(now, l.waiters.Len())
 }

@@ -72,13 +72,17 @@ func (m *model) do(l *load) {
 	defer cancel()
 	turn, err := Turn{}, ErrShed
 	if !m.Sheds(l.Lane) {
-		turn, err = m.Begin(ctx, l.Work, Client{closed, time.Second})
+		turn, err = m.Begin(ctx, l.Work, Client{Closed: closed, Grace: time.Second})
 	}
 	if err != nil {
 		l.refused.Add(1)
 		return
 	}
+	waited := time.Since(began)
 	time.Sleep(m.compute(l.Cost) + l.latency)
+	if waited < l.deadline && l.deadline <= time.Since(began) {
+		m.Lost(l.Lane, waited)
+	}
 	if turn.End(); time.Since(began) < time.Second {
 		l.timely.Add(1)
 	} else {
@@ -154,7 +158,7 @@ func TestALongLineIsNoOverload(t *testing.T) {
 
 func TestBulkWorkLetsSmallRequestsPass(t *testing.T) {
 	simulate(t, func(t *testing.T, m *model) {
-		uploads, same, neighbour := &load{Work: Work{Lane: Lane{"hog", true}, Cost: 92}}, small(hog), small(quiet)
+		uploads, same, neighbour := &load{Work: Work{Lane: Lane{Bucket: "hog", Bulk: true}, Cost: 92}}, small(hog), small(quiet)
 		m.loop(uploads, 48, 10)
 		m.offer(same, 20, 10)
 		m.offer(neighbour, 20, 10)
@@ -212,14 +216,29 @@ func TestStuckRequestsDoNotBlockTheirLane(t *testing.T) {
 }
 
 func TestAFewImpatientClientsAreNoOverload(t *testing.T) {
+	for _, deadline := range []time.Duration{100, 400, 800, 1200} {
+		simulate(t, func(t *testing.T, m *model) {
+			many, impatient := small(hog), small(hog)
+			impatient.deadline = deadline * time.Millisecond
+			m.loop(many, capacity, 10)
+			m.offer(impatient, capacity/3, 10)
+			if m.clients.Wait(); many.refused.Load() > 0 {
+				t.Errorf("deadline %s: %d patient requests were refused", impatient.deadline, many.refused.Load())
+			}
+		})
+	}
+}
+
+func TestFloodsInAllLanesOfABucketSpareItsNeighbour(t *testing.T) {
 	simulate(t, func(t *testing.T, m *model) {
-		many, impatient := small(hog), small(hog)
-		impatient.deadline = 100 * time.Millisecond
-		m.loop(many, capacity, 10)
-		m.offer(impatient, capacity/5, 10)
-		if m.clients.Wait(); many.refused.Load() > 0 {
-			t.Errorf("%d patient requests were refused", many.refused.Load())
+		for _, read := range []bool{false, true} {
+			m.loop(small(Lane{Bucket: "hog", Read: read}), capacity/2, 10)
+			m.loop(&load{Work: Work{Lane: Lane{Bucket: "hog", Read: read, Bulk: true}, Cost: 46}}, 24, 10)
 		}
+		neighbour := small(quiet)
+		m.offer(neighbour, 20, 10)
+		m.clients.Wait()
+		neighbour.wantAllTimely(t)
 	})
 }
 
@@ -242,7 +261,7 @@ func TestAStallIsNoOverload(t *testing.T) {
 
 func TestBulkWorkKeepsItsOrder(t *testing.T) {
 	simulate(t, func(t *testing.T, m *model) {
-		page := Work{Lane: Lane{"hog", true}, Cost: 4}
+		page := Work{Lane: Lane{Bucket: "hog", Bulk: true}, Cost: 4}
 		m.offer(&load{Work: page, deadline: time.Second}, capacity/2, 20)
 		for range 10 {
 			began := time.Now()
