@@ -38,17 +38,29 @@ func (m *batchMemory) claim() *budget.Claim {
 	return m.line
 }
 
-// reserveUpload waits for the memory into which a long line is read.
-func (m *batchMemory) reserveUpload(n int) error {
-	m.claim().SetClient(m.upload)
-	if p := m.reserve(n, func() {}); p != nil {
+// setBucket makes a bucket the owner of the batch's memory.
+func (m *batchMemory) setBucket(bucket string) {
+	m.bucket = bucket
+	m.claim().SetOwner(bucket)
+	m.results.setOwner(bucket)
+}
+
+// reserveUpload waits for the memory of a long line that has reached a length, and may reach the longest one.
+func (m *batchMemory) reserveUpload(length, longest int) error {
+	claim, next := m.claim(), min(length+batchBuffer, longest)
+	claim.SetClient(m.upload)
+	if next <= claim.Bytes() || next <= budget.MaxBeforeGrow && claim.TrySpare(next) {
+		return nil
+	}
+	if p := m.reserve((*budget.Claim).Grow, longest, func() {}); p != nil {
 		return &refusedError{p}
 	}
 	return nil
 }
 
-// reserve makes the present line hold n bytes. It calls beforeWait if earlier lines must end first.
-func (m *batchMemory) reserve(n int, beforeWait func()) *web.Problem {
+// reserve makes the present line hold n bytes. It calls beforeWait if earlier lines must end first. wait is for a line that holds
+// bytes already.
+func (m *batchMemory) reserve(wait waitFunc, n int, beforeWait func()) *web.Problem {
 	claim := m.claim()
 	if claim.TrySpare(n) {
 		return nil
@@ -59,9 +71,11 @@ func (m *batchMemory) reserve(n int, beforeWait func()) *web.Problem {
 			return nil
 		}
 	}
-	wait := (*budget.Claim).Wait
-	if claim.Bytes() > 0 || m.results.holdsBack() {
+	switch {
+	case m.results.holdsBack():
 		wait = (*budget.Claim).Extend
+	case claim.Bytes() == 0:
+		wait = (*budget.Claim).Wait
 	}
 	return m.api.reserveAside(m.ctx, wait, claim, n)
 }

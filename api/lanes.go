@@ -32,6 +32,14 @@ func isSmall(r *http.Request) bool {
 
 var bucketMember = regexp.MustCompile(`"bucket"\s*:\s*"([\w.-]{1,128})"`)
 
+// firstBucket returns the first bucket that some bytes of a batch name. It returns "" if there is none, or the sender may not read it.
+func firstBucket(s sender, part []byte) string {
+	if m := bucketMember.FindSubmatch(part); m != nil && s.must(access.Read, string(m[1])) == nil {
+		return string(m[1])
+	}
+	return ""
+}
+
 // batchLane looks for a bucket in the first bytes of a batch. A client that streams its lines, or waits for 100 Continue, may expect an
 // error before it sends anything, so its body stays unread while slots are free.
 func (a *api) batchLane(w *recorder, r *http.Request) (admission.Lane, *http.Request) {
@@ -46,9 +54,7 @@ func (a *api) batchLane(w *recorder, r *http.Request) (admission.Lane, *http.Req
 	}
 	head := make([]byte, size)
 	n, _ := r.Body.Read(head) // the batch meets the error again
-	if m := bucketMember.FindSubmatch(head[:n]); m != nil && w.sender.must(access.Read, string(m[1])) == nil {
-		lane.Bucket = string(m[1])
-	}
+	lane.Bucket = firstBucket(w.sender, head[:n])
 	whole := *r // net/http must keep its own Body
 	whole.Body = io.NopCloser(io.MultiReader(bytes.NewReader(head[:n]), r.Body))
 	return lane, &whole

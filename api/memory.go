@@ -54,7 +54,7 @@ func recorderOf(w http.ResponseWriter) *recorder {
 	return w.(*recorder)
 }
 
-// waitFunc is the method Wait or Extend of budget.Claim.
+// waitFunc is the method Wait, Extend or Grow of budget.Claim.
 type waitFunc func(*budget.Claim, context.Context, int) error
 
 // reserve waits until the request holds n bytes. The caller keeps nothing large meanwhile.

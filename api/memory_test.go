@@ -34,8 +34,13 @@ type tightWorld struct {
 }
 
 func inTightWorld(t *testing.T, test func(t *testing.T, w tightWorld)) {
+	inWorldWith(t, Options{Memory: 1 << 20, MaxInFlight: 2}, test)
+}
+
+// inWorldWith is inTightWorld with other limits.
+func inWorldWith(t *testing.T, opt Options, test func(t *testing.T, w tightWorld)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := tightWorld{world: followedWorld(t, Options{Memory: 1 << 20, MaxInFlight: 2}), pipes: apitest.NewPipes()}
+		w := tightWorld{world: followedWorld(t, opt), pipes: apitest.NewPipes()}
 		for i := range largeKeys {
 			w.put(fmt.Sprint("/kv/b/k", i), largeValue)
 		}
@@ -63,6 +68,7 @@ func (w tightWorld) open(request string) net.Conn {
 // occupy takes the whole budget, except for the reserve.
 func (w tightWorld) occupy() (release func()) {
 	claim := w.handler.api.budget.Claim(nil)
+	claim.SetOwner("b")
 	claim.Set(w.stats().Limit)
 	return claim.Release
 }
@@ -145,7 +151,7 @@ func TestAStalledReaderOfHTTP2IsClosed(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer res.Body.Close()
-			w.want(200, "GET", "/kv/b/k1?timeout=5s", "")
+			w.want(200, "GET", "/kv/b/k1?timeout=20s", "")
 			hear()
 			if _, err := io.ReadAll(res.Body); err == nil {
 				t.Error("the answer looks complete")
@@ -161,12 +167,12 @@ func TestAStalledUploadIsClosed(t *testing.T) {
 		requestText("POST /batch", "", largePutLine("new")),
 	} {
 		inTightWorld(t, func(t *testing.T, w tightWorld) {
-			c, answer := w.open(request[:50<<10]), make(chan string)
+			c, answer := w.open(request[:550<<10]), make(chan string)
 			go func() {
 				body, _ := wholeAnswer(c)
 				answer <- body
 			}()
-			w.want(200, "GET", "/kv/b/k1?timeout=5s", "")
+			w.want(200, "GET", "/kv/b/k1?timeout=20s", "")
 			if body := <-answer; !strings.Contains(body, "the body stalled") || !strings.Contains(body, `"outcome":"none"`) {
 				t.Errorf("%.20s: %s", request, body)
 			}

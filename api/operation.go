@@ -276,8 +276,8 @@ type lines struct {
 	body  *bufio.Reader
 	limit int
 	next  func() // called before each
-	// reserve is called when a line exceeds the buffer. If it fails, the line is skipped.
-	reserve func() error
+	// reserve is called for each part of a line that fills the buffer, with the length so far. If it fails, the line is skipped.
+	reserve func(length int, part []byte) error
 	ended   bool
 	// stopped ends the lines early. The end of the request's context does not: a client that has sent everything and
 	// closes its sending side ends it too.
@@ -297,8 +297,10 @@ func (l *lines) read() ([]byte, error) {
 		if len(line)+len(part) > l.limit {
 			skipped, line = &lineTooLong{l.limit}, nil
 		}
-		if line == nil && skipped == nil && errors.Is(err, bufio.ErrBufferFull) {
-			skipped = l.reserve()
+		if skipped == nil && errors.Is(err, bufio.ErrBufferFull) {
+			if skipped = l.reserve(len(line)+len(part), part); skipped != nil {
+				line = nil
+			}
 		}
 		if skipped == nil {
 			line = append(line, part...)

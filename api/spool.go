@@ -65,6 +65,12 @@ func (s *spool) beginAnswer() {
 	wake(s.added)
 }
 
+func (s *spool) setOwner(bucket string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.claim.SetOwner(bucket)
+}
+
 // holdsBack reports whether the spool has results that may stay until the batch has read further lines.
 func (s *spool) holdsBack() bool {
 	s.mu.Lock()

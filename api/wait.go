@@ -149,6 +149,7 @@ func (a *api) readShared(ctx context.Context, bucket, key string, c reading) *sh
 		return &sharedRead{problem: p}
 	}
 	claim := a.budget.Claim(nil)
+	claim.SetOwner(bucket)
 	defer claim.Release()
 	// The read holds one of the few turns of package watch, so it counts as work that has begun.
 	if p := a.reserveAside(ctx, (*budget.Claim).Extend, &claim, a.deps.KV.ReadCost(t.Target)); p != nil {

@@ -23,6 +23,8 @@ const (
 	Tiny = 32 << 10
 	// small is the size up to which a claim may use the reserve.
 	small = 512 << 10
+	// MaxBeforeGrow is the most that a claim may hold when it calls Grow.
+	MaxBeforeGrow = small
 )
 
 // For returns the limit of the budget of a process whose heap may have so many bytes. The rest is for the store, for
@@ -37,6 +39,7 @@ type Budget struct {
 	mu        sync.Mutex
 	used      int
 	usedSmall int // the part of used that small claims hold
+	owners    owners
 	holders   map[*Claim]struct{}
 	queue     []*waiter // by the rounds of their claims, and then by the tickets
 	round     uint64    // the highest round that was granted in its order
@@ -56,7 +59,7 @@ type waiter struct {
 
 // New returns a budget of limit bytes.
 func New(limit int) *Budget {
-	return &Budget{limit: limit, reserve: limit / 8, holders: map[*Claim]struct{}{}}
+	return &Budget{limit: limit, reserve: limit / 8, owners: newOwners(limit / 8), holders: map[*Claim]struct{}{}}
 }
 
 // Stats are the figures of a budget at one moment.
@@ -91,8 +94,16 @@ func (b *Budget) Claim(client *Client) Claim { return Claim{budget: b, client: c
 // Budget returns the budget of the claim.
 func (c *Claim) Budget() *Budget { return c.budget }
 
-// SetOwner names the party that the claim is for. Waiting claims of different owners take turns.
-func (c *Claim) SetOwner(owner string) { c.owner = owner }
+// SetOwner names the party that the claim is for. Each owner has a share, and waiting claims of different owners take turns.
+func (c *Claim) SetOwner(owner string) {
+	if b := c.budget; c.n > 0 {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.owners.add(c.owner, -c.n)
+		b.owners.add(owner, c.n)
+	}
+	c.owner = owner
+}
 
 // Owner returns what SetOwner has set.
 func (c *Claim) Owner() string { return c.owner }
@@ -109,13 +120,16 @@ func (c *Claim) Set(n int) { c.setIf(n, func() bool { return true }) }
 // Try makes the claim hold n bytes if that needs no wait, and reports whether it did.
 func (c *Claim) Try(n int) bool {
 	b := c.budget
-	return c.setIf(n, func() bool { return n <= Tiny || b.fitsSmall(c, n, b.reserve) || len(b.queue) == 0 && b.fits(c, n) })
+	return c.setIf(n, func() bool { return n <= Tiny || b.passes(c, n, b.reserve) || len(b.queue) == 0 && b.fits(c, n) })
 }
 
-// TrySpare is Try for bytes that the caller can do without. It leaves half of the budget to others.
+// TrySpare is Try for bytes that the caller can do without. If others hold bytes, it leaves half of the budget to them.
 func (c *Claim) TrySpare(n int) bool {
 	b := c.budget
-	return c.setIf(n, func() bool { return b.fitsSmall(c, n, b.reserve/2) || len(b.queue) == 0 && b.used-c.n+n <= b.limit/2 })
+	return c.setIf(n, func() bool {
+		others := b.used - c.n
+		return b.passes(c, n, b.reserve/2) || len(b.queue) == 0 && (others+n <= b.limit/2 || others == 0 && n <= b.limit-b.reserve)
+	})
 }
 
 func (c *Claim) setIf(n int, mayGrow func() bool) bool {
@@ -151,6 +165,15 @@ func (c *Claim) Extend(ctx context.Context, n int) error {
 		return nil
 	}
 	return c.wait(ctx, n, true)
+}
+
+// Grow is Extend for a claim whose release depends on a client. Such a claim never exceeds the budget, because other work would then
+// wait for that client. The claim must have its bytes from TrySpare, and at most MaxBeforeGrow.
+func (c *Claim) Grow(ctx context.Context, n int) error {
+	if c.Try(n) {
+		return nil
+	}
+	return c.wait(ctx, n, false)
 }
 
 func (c *Claim) wait(ctx context.Context, n int, extends bool) error {
@@ -209,9 +232,11 @@ func (b *Budget) fits(c *Claim, n int) bool {
 	return others+min(n, b.limit/2) <= b.limit-b.reserve
 }
 
-// fitsSmall reports whether n is small, and all small claims stay within room if c grows to n.
-func (b *Budget) fitsSmall(c *Claim, n, room int) bool {
-	return n <= small && b.usedSmall-c.n+n <= room
+// passes reports whether c may grow to n bytes ahead of the waiters. Either n is small and all small claims stay within room, or the
+// claim's owner stays within its share.
+func (b *Budget) passes(c *Claim, n, room int) bool {
+	more := n - c.n
+	return n <= small && b.usedSmall+more <= room || b.owners.withinShare(c.owner, more) && b.used+more <= b.limit+b.owners.room()
 }
 
 func ifSmall(n int) int {
@@ -231,6 +256,7 @@ func (b *Budget) set(c *Claim, n int) {
 		b.overdrawn = nil
 	}
 	b.used += n - c.n
+	b.owners.add(c.owner, n-c.n)
 	b.usedSmall += ifSmall(n) - ifSmall(c.n)
 	c.n = n
 }
@@ -240,7 +266,7 @@ func (b *Budget) grant() {
 	first := true // no earlier waiter is left
 	b.queue = slices.DeleteFunc(b.queue, func(w *waiter) bool {
 		switch {
-		case first && b.fits(w.claim, w.n), b.fitsSmall(w.claim, w.n, b.reserve):
+		case first && b.fits(w.claim, w.n), b.passes(w.claim, w.n, b.reserve):
 		case w.extends && (b.overdrawn == nil || b.overdrawn == w.claim):
 			b.overdrawn = w.claim
 		default:

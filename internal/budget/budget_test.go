@@ -59,7 +59,13 @@ func TestLargeClaimsKeepTheirOrderAndSmallOnesPass(t *testing.T) {
 }
 
 func TestSpareBytesLeaveHalf(t *testing.T) {
-	if c := holding(New(16*mib), nil, 0); !c.TrySpare(8*mib) || c.TrySpare(9*mib) || !c.Try(9*mib) {
+	b := New(16 * mib)
+	alone := holding(b, nil, 0)
+	if !alone.TrySpare(14*mib) || alone.TrySpare(15*mib) {
+		t.Errorf("the only claim holds %d bytes", alone.Bytes())
+	}
+	alone.Set(mib)
+	if c := holding(b, nil, 0); !c.TrySpare(7*mib) || c.TrySpare(8*mib) || !c.Try(8*mib) {
 		t.Errorf("the claim holds %d bytes", c.Bytes())
 	}
 }
@@ -98,16 +104,16 @@ func (idleConn) Abort() {}
 func TestOnlyTheLongestStallIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(16 * mib)
-		stall := func(holds, moved int) *Client {
+		stall := func(holds int) *Client {
 			c := &Client{Conn: idleConn{}}
 			holding(b, c, holds)
-			c.Begin()
-			c.End(moved)
 			c.Begin()
 			time.Sleep(sweepEvery)
 			return c
 		}
-		tiny, bursty, longest, later := stall(Tiny, 0), stall(4*mib, mib), stall(4*mib, 0), stall(4*mib, 0)
+		tiny, bursty, longest, later := stall(Tiny), stall(4*mib), stall(4*mib), stall(4*mib)
+		bursty.End()
+		bursty.Begin()
 		asking(t.Context(), b, 4*mib)
 		if time.Sleep(Patience / 2); b.Stats().Closed != 0 {
 			t.Error("a short pause counts as a stall")
@@ -140,6 +146,50 @@ func TestOwnersTakeTurns(t *testing.T) {
 		}
 		if order != "ababaaa" {
 			t.Errorf("granted in the order %s", order)
+		}
+	})
+}
+
+func TestModestOwnersPassButStarveNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(16 * mib)
+		hog, huge := holding(b, nil, 16*mib), asking(t.Context(), b, 100*mib)
+		passing := func(owners string) (passed string) {
+			for _, owner := range owners {
+				c := holding(b, nil, 1)
+				if c.SetOwner(string(owner)); c.Try(mib) {
+					passed += string(owner)
+				} else {
+					c.Release()
+				}
+			}
+			return passed
+		}
+		if got := passing("aaabcd"); got != "aabc" {
+			t.Errorf("passed: %s", got)
+		}
+		if hog.Set(7 * mib); passing("efg") != "" || huge() {
+			t.Errorf("after the hog has shrunk: %+v", b.Stats())
+		}
+		if hog.Release(); !huge() {
+			t.Errorf("the large claim still waits: %+v", b.Stats())
+		}
+	})
+}
+
+func TestAnUploadLeavesTheOverdraftToWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(16 * mib)
+		upload, write := holding(b, nil, MaxBeforeGrow), holding(b, nil, 14*mib)
+		go upload.Grow(t.Context(), mib)
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := holding(b, nil, mib).Extend(ctx, 6*mib); err != nil || b.Stats().Waiting != 1 {
+			t.Errorf("%v: %+v", err, b.Stats())
+		}
+		if write.Release(); b.Stats().Waiting != 0 {
+			t.Error("the upload still waits")
 		}
 	})
 }

@@ -8,12 +8,8 @@ import (
 )
 
 const (
-	// Patience is how long a client may move no bytes before it counts as stalled.
-	Patience = 2 * time.Second
-	// Buffers make a slow client move its bytes in bursts. So a client earns one more second for each creditBytes that it has moved,
-	// and can save up to maxCredit.
-	creditBytes = 256 << 10
-	maxCredit   = 10 * time.Second
+	// Patience is how long a client may move no bytes before it counts as stalled. Buffers hide a slow reader's progress for seconds.
+	Patience = 12 * time.Second
 	// sweepEvery is how often the budget looks for stalled clients while claims wait.
 	sweepEvery = 100 * time.Millisecond
 )
@@ -32,34 +28,29 @@ type Conn interface {
 type Client struct {
 	Conn Conn
 
-	credit time.Duration
-	due    atomic.Int64 // since origin: when the present transfer has used up the credit
+	began  atomic.Int64 // of the present transfer, since origin
 	busy   atomic.Bool
 	closed atomic.Bool
 }
 
 // Begin notes that the node begins to wait for the client.
 func (c *Client) Begin() {
-	c.due.Store(int64(time.Since(origin) + c.credit))
+	c.began.Store(int64(time.Since(origin)))
 	c.busy.Store(true)
 }
 
-// End notes that the wait is over, and that the client has moved n bytes.
-func (c *Client) End(n int) {
-	c.busy.Store(false)
-	left := max(0, time.Duration(c.due.Load())-time.Since(origin))
-	c.credit = min(left+time.Duration(n)*time.Second/creditBytes, maxCredit)
-}
+// End notes that the wait is over.
+func (c *Client) End() { c.busy.Store(false) }
 
 // Closed reports whether the budget has closed the client. It is safe for concurrent use.
 func (c *Client) Closed() bool { return c.closed.Load() }
 
-// overdue returns for how long the node has waited for the client beyond its credit.
-func (c *Client) overdue() time.Duration {
+// waited returns for how long the node has waited for the client.
+func (c *Client) waited() time.Duration {
 	if c == nil || !c.busy.Load() {
 		return 0
 	}
-	return time.Since(origin) - time.Duration(c.due.Load())
+	return time.Since(origin) - time.Duration(c.began.Load())
 }
 
 // SetClient names the client on which the release of the claim depends from now on.
@@ -75,7 +66,7 @@ func (c *Claim) SetClient(client *Client) {
 func (b *Budget) scheduleSweep() {
 	if b.sweep == nil {
 		began := time.Now()
-		b.sweep = time.AfterFunc(sweepEvery, func() { b.closeStalled(time.Since(began) > Patience/4) })
+		b.sweep = time.AfterFunc(sweepEvery, func() { b.closeStalled(time.Since(began) > 5*sweepEvery) })
 	}
 }
 
@@ -106,9 +97,9 @@ func (b *Budget) closeStalled(late bool) {
 }
 
 type stall struct {
-	client  *Client
-	overdue time.Duration
-	bytes   int
+	client *Client
+	waited time.Duration
+	bytes  int
 }
 
 // stalled returns the stalled clients that hold more than Tiny, the longest stall first.
@@ -118,10 +109,10 @@ func (b *Budget) stalled() (stalls []stall) {
 		held[c.client] += c.n
 	}
 	for client, bytes := range held {
-		if overdue := client.overdue(); overdue >= Patience && bytes > Tiny {
-			stalls = append(stalls, stall{client, overdue, bytes})
+		if waited := client.waited(); waited >= Patience && bytes > Tiny {
+			stalls = append(stalls, stall{client, waited, bytes})
 		}
 	}
-	slices.SortFunc(stalls, func(x, y stall) int { return cmp.Compare(y.overdue, x.overdue) })
+	slices.SortFunc(stalls, func(x, y stall) int { return cmp.Compare(y.waited, x.waited) })
 	return stalls
 }

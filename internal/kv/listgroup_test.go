@@ -185,6 +185,8 @@ func TestShortMemoryLosesNoKeyOfAGroup(t *testing.T) {
 func TestAPageHoldsTheMemoryOfAGroupBeforeItReads(t *testing.T) {
 	const size, limit = 15 << 10, 6 << 20
 	s, b := newShelf(t, 600, ofSize(size)), budget.New(limit)
+	other := b.Claim(nil)
+	other.Set(1) // the only claim may take more than half
 	read := 0
 	s.onGroup = func(n int) {
 		if used := b.Stats().Used; used < read*size+n*MaxGroupedValues || used > limit/2 {

@@ -49,21 +49,25 @@ func (r *Room) Another() (_ *Room, release func()) {
 		return nil, func() {}
 	}
 	claim := r.claim.Budget().Claim(nil)
+	claim.SetOwner(r.claim.Owner())
 	return r.service.NewRoom(&claim), claim.Release
 }
 
 func (r *Room) spare(n int) bool { return n <= r.claim.Bytes() || r.claim.TrySpare(n) }
 
-// Limit returns for how many keys there is room, up to limit.
+// Limit returns for how many further keys there is room, up to limit.
 func (r *Room) Limit(limit int) int {
 	if r == nil {
 		return limit
 	}
-	for limit > leastKeys && !r.spare(limit*keyCost) {
+	for limit > leastKeys && !r.spare(r.keys+r.entries+limit*keyCost) {
 		limit = max(limit/2, leastKeys)
 	}
 	return limit
 }
+
+// full reports whether the page has no room to list further keys.
+func (r *Room) full() bool { return r != nil && !r.spare(r.keys+r.entries+PageCost) }
 
 // AddKeys counts keys that were listed.
 func (r *Room) AddKeys(keys []string) {
