@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/apitest"
+	"github.com/dunlindb/dunlin/internal/budget"
 	"github.com/dunlindb/dunlin/internal/fleet"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
@@ -246,7 +247,11 @@ func TestCrowdsInSmallContainers(t *testing.T) {
 			t.Run(fmt.Sprintf("%s-%d-%s", run.mix, run.nodes, pace), func(t *testing.T) {
 				c := newCrowded(t, run.nodes)
 				c.fill(value)
-				ctx, cancel := context.WithTimeout(t.Context(), crowdTime)
+				lasts := crowdTime
+				if pace == "stalled" {
+					lasts += budget.Patience / 2 // so that the node closes clients, and serves the next ones
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), lasts)
 				defer cancel()
 				var load sync.WaitGroup
 				load.Go(func() { t.Logf("%d whole answers", c.press(ctx, mixes[run.mix], pace == "stalled")) })
