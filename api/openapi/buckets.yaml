@@ -127,7 +127,7 @@ components:
         sloppy: {type: [boolean, 'null'], description: The default of the parameter `sloppy`. A strong bucket refuses true.}
         conflict: {type: [string, 'null'], description: '`siblings`, or `lww`: the latest write wins.'}
         ttl: {type: [string, 'null'], description: 'The lifetime of values, from 1ms to ten years'}
-        max_size: {type: [string, 'null'], description: 'A soft quota, such as 500MB or 20GiB. Beyond it, writes of values get 507.'}
+        max_size: {type: [string, 'null'], description: 'A soft quota, such as 500MB or 20GiB. Beyond it, new or larger values get 507.'}
         session: {type: [boolean, 'null'], description: Each client has a session without asking for it.}
         type: {type: [string, 'null'], description: '`counter`, `set` or `document`: the nodes merge the values.'}
         changes: {type: [string, 'null'], description: 'Lets clients follow the bucket, and catch up for so long: 2h to 720h'}
