@@ -40,7 +40,7 @@ func (n *Node) startQuotas(context.Context) error {
 		},
 		Reached: func(bucket string) {
 			n.events.Repeat(events.Quota, "",
-				"Bucket "+bucket+" has reached its max_size, so it takes no values; delete keys, or raise max_size")
+				"Bucket "+bucket+" has reached its max_size, so it takes no new or larger values; delete keys, or raise max_size")
 		},
 	}
 	ctx, cancel := context.WithCancel(context.Background())
