@@ -39,6 +39,8 @@ export class Connections {
     try {
       const request = module.request({ agent, host, port, method, path: prefix + target, headers, maxHeaderSize: MOST_HEADER_BYTES });
       request.setHeader('User-Agent', 'node'); // as fetch does; some proxies refuse a request without one
+      // A proxy that compresses holds back the lines of a long batch, so a node at work would seem silent.
+      if (!target.startsWith('/batch')) request.setHeader('Accept-Encoding', 'gzip');
       return await complete(request, exchange);
     } catch (error) {
       if (!(error instanceof Broken)) throw new Broken(error, { unsent: true });
@@ -113,11 +115,7 @@ function complete(request, { body, scope, onBytes }) {
       response.on('end', () => {
         unlink();
         if (!request.writableFinished) request.destroy(); // the node has refused the rest of the body
-        try {
-          resolve(replyOf(response, chunks));
-        } catch (error) {
-          fail(error); // the answer is too long for a string
-        }
+        replyOf(response, chunks).then(resolve, fail);
       });
     });
     request.end(body);
@@ -137,12 +135,27 @@ function reset(request) {
 /**
  * @param {{statusCode: number, headers: Record<string, string>}} response
  * @param {Uint8Array[]} chunks
- * @returns {import('./exchange.js').Reply}
+ * @returns {Promise<import('./exchange.js').Reply>} rejects if the answer is broken gzip, or too long for a string
  */
-function replyOf({ statusCode, headers }, chunks) {
+async function replyOf({ statusCode, headers }, chunks) {
+  let body = chunks.length > 1 ? builtin('node:buffer').Buffer.concat(chunks) : chunks[0];
+  // Values come inside JSON, so this header is a proxy's, and never that of a stored value.
+  if (/^(x-)?gzip$/i.test(headers['content-encoding'] ?? '')) {
+    body = body && (await gunzip(body));
+    if (headers.etag) headers.etag = headers.etag.replace(/-gzip"$/, '"'); // Apache adds this, and no node would match it
+  }
   return {
     status: statusCode,
     headers: { get: (name) => headers[name.toLowerCase()] ?? null, has: (name) => name.toLowerCase() in headers },
-    text: decoder.decode(chunks.length > 1 ? builtin('node:buffer').Buffer.concat(chunks) : chunks[0]),
+    text: decoder.decode(body),
   };
+}
+
+/**
+ * @param {Uint8Array} packed
+ * @returns {Promise<Uint8Array>}
+ */
+function gunzip(packed) {
+  const maxOutputLength = builtin('node:buffer').constants.MAX_STRING_LENGTH;
+  return builtin('node:util').promisify(builtin('node:zlib').gunzip)(packed, { maxOutputLength });
 }

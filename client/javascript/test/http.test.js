@@ -6,10 +6,12 @@ import { once } from 'node:events';
 import http from 'node:http';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
+import { gzipSync } from 'node:zlib';
 import { Dunlin, OutcomeUnknown, Unavailable } from '../src/index.js';
 import { valueOf } from './world.js';
 
 const HEADERS = { 'Content-Type': 'application/json', 'Dunlin-Node': 'n' };
+const PACKED = { ...HEADERS, 'Content-Encoding': 'gzip' };
 const respond = (response, text = 'v') => response.writeHead(200, HEADERS).end(JSON.stringify({ values: [valueOf(text)] }));
 
 async function listen(t, serve = (response) => respond(response)) {
@@ -74,6 +76,44 @@ test('an answer that is cut off is no answer', async (t) => {
   const { db } = await listen(t, (response) => response.writeHead(200, HEADERS).write('[]', () => response.destroy()));
   const operation = { op: 'delete', bucket: 'b', key: 'k' };
   await assert.rejects(db.batch([operation, operation]), OutcomeUnknown);
+});
+
+test('a proxy may compress an answer and mark its ETag, and a packed value stays packed', async (t) => {
+  const stored = gzipSync('v');
+  const body = gzipSync(JSON.stringify({ values: [{ value: stored.toString('base64'), encoding: 'base64', content_encoding: 'gzip' }] }));
+  for (const ETag of ['"5-object"', 'W/"5-object"', '"5-object-gzip"']) {
+    const { bucket, requests } = await listen(t, (response) => {
+      response.writeHead(200, { ...PACKED, ETag }).write(body.subarray(0, 20), () => response.end(body.subarray(20)));
+    });
+    const { value, etag } = await bucket.get('k');
+    assert.equal(requests[0].headers['accept-encoding'], 'gzip');
+    assert.deepEqual([Buffer.from(value.bytes()), value.contentEncoding, etag], [stored, 'gzip', '"5"']);
+  }
+});
+
+test('a batch asks for no compression, which would hide its progress', async (t) => {
+  const { db, requests } = await listen(t, (response) => {
+    response.writeHead(200, { ...HEADERS, 'Content-Type': 'application/x-ndjson' }).end('{"status":204}\n');
+  });
+  await db.batch([{ op: 'delete', bucket: 'b', key: 'k' }]);
+  assert.equal(requests[0].headers['accept-encoding'], undefined);
+});
+
+test('an answer without a body may name gzip', async (t) => {
+  const { bucket, requests } = await listen(t, (response) => response.writeHead(204, PACKED).end());
+  await bucket.put('k', 'v');
+  assert.equal(requests.length, 1);
+});
+
+test('gzip that is cut off or damaged is no answer, even in a whole HTTP message', async (t) => {
+  const whole = gzipSync('{"status":204}\n'.repeat(2));
+  const bodies = [whole, whole.subarray(0, -1), whole.subarray(0, 12), Buffer.from(whole).fill(0, whole.length - 8)];
+  const { url } = await listen(t, (response, i) => {
+    response.writeHead(200, { ...PACKED, 'Content-Type': 'application/x-ndjson' }).end(bodies[i]);
+  });
+  const batch = () => new Dunlin(url).batch(Array(2).fill({ op: 'delete', bucket: 'b', key: 'k' }));
+  assert.equal((await batch()).length, 2);
+  for (let i = 1; i < bodies.length; i++) await assert.rejects(batch(), OutcomeUnknown);
 });
 
 test('a program that replaces fetch or its dispatcher still gets the requests', async (t) => {
