@@ -56,6 +56,7 @@ class SecureSocket(Socket):
 
     async def shake_hands(self, context: ssl.SSLContext, host: str) -> None:
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        context.set_alpn_protocols(["http/1.1"])  # another library may have offered HTTP/2 with this context since the last handshake
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=host)
         while True:
             try:
