@@ -10,6 +10,7 @@ import os
 import ssl
 import sys
 import threading
+import weakref
 from collections.abc import AsyncIterator, Callable, Iterable
 from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
@@ -61,10 +62,11 @@ class _Process(Base):
 
 
 class _Twin:
-    """Stands for an object of dunlindb.asyncio."""
+    """Stands for an object of dunlindb.asyncio. A twin keeps its client alive, and so the client's locks."""
 
-    def __init__(self, process: _Process, inner: Any) -> None:
-        self._process, self._inner = process, inner
+    def __init__(self, client: Client, inner: Any) -> None:
+        self._client, self._inner = client, inner
+        self._process: _Process = client._process
         self._task: Task | None = None
         self._ended = False
 
@@ -92,11 +94,11 @@ def _blocking(method: Callable[Concatenate[Any, P], Work[T]]) -> Callable[Concat
     return functools.update_wrapper(call, method)
 
 
-def _wrapping(method: Callable[Concatenate[Any, P], Any], twin: Callable[[_Process, Any], U]) -> Callable[Concatenate[Any, P], U]:
+def _wrapping(method: Callable[Concatenate[Any, P], Any], twin: Callable[[Client, Any], U]) -> Callable[Concatenate[Any, P], U]:
     """Returns a method that wraps the result of this one in its twin."""
 
     def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> U:
-        return twin(self._process, method(self._inner, *args, **kwargs))
+        return twin(self if isinstance(self, Client) else self._client, method(self._inner, *args, **kwargs))
 
     return functools.update_wrapper(call, method)
 
@@ -145,28 +147,39 @@ class Stream(_Twin, Generic[T]):
 
 
 class _Lost(threading.Event):
-    """Also looks at the clock, because after a pause of the process the holder may run before the thread that renews."""
+    """Also looks at the clock, because after a pause of the process the holder may run before the thread that renews.
 
-    def __init__(self, check: Callable[[], None]) -> None:
+    A holder may keep only this object, so it keeps the client alive. The thread that renews must not, so it sets an inner event.
+    """
+
+    def __init__(self, client: Client, lock: aio.Lock) -> None:
         super().__init__()
-        self._check = check
+        self._client, self._check, self._event = client, lock._check_expiry, threading.Event()
+        lock._on_loss = self._event.set
+
+    def set(self) -> None:
+        self._event.set()
+
+    def clear(self) -> None:
+        self._event.clear()
 
     def is_set(self) -> bool:
         self._check()
-        return super().is_set()
+        return self._event.is_set()
 
     def wait(self, timeout: float | None = None) -> bool:
-        return super().wait(timeout) or self.is_set()
+        return self._event.wait(timeout) or self.is_set()
 
 
 class Lock(_Twin):
     """Is dunlindb.asyncio.Lock for threads; lost is a threading.Event. release from another thread also ends a waiting acquire."""
 
-    def __init__(self, process: _Process, inner: aio.Lock) -> None:
-        super().__init__(process, inner)
-        self.lost: threading.Event = _Lost(inner._check_expiry)
+    def __init__(self, client: Client, inner: aio.Lock) -> None:
+        super().__init__(client, inner)
+        self.lost: threading.Event = _Lost(client, inner)
         self._pid = 0  # of the process that takes the lock
-        inner._on_loss = self.lost.set
+        owner = weakref.ref(client)  # closing the client in a finalizer would break the program's own finalizers
+        inner._is_dropped = lambda: owner() is None
 
     @property
     def fence(self) -> int:
