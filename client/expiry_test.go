@@ -26,6 +26,13 @@ func TestUpdateStoresNoBrokenJSON(t *testing.T) {
 		{`"paid"`, Write{}, inherited + "|"},
 		{"paid", Write{}, "application/octet-stream|"},
 		{"paid", Write{ContentType: "application/json"}, ""},
+		{"{}\r\n\r\n[2]", Write{}, inherited + "|"},
+		{"{}\n{}\n", Write{ContentType: "application/json"}, "application/json|"},
+		{"{}\n{", Write{}, "application/octet-stream|"},
+		{"{}\n{", Write{ContentType: "application/json"}, ""},
+		{"1 2", Write{}, "application/octet-stream|"},
+		{"", Write{}, "application/octet-stream|"},
+		{"", Write{ContentType: "application/json"}, "application/json|"},
 		{"packed", Write{KeepEncoding: true}, inherited + "|gzip"},
 		{"packed", Write{KeepEncoding: true, ContentEncoding: "br"}, inherited + "|br"},
 	} {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -31,6 +32,7 @@ const (
 //
 // The value keeps its content type unless opt has one. Update never stores broken
 // JSON: such a result loses an inherited JSON type, and is refused if opt names one.
+// JSON lines count as JSON. So does an empty result, if opt names the type.
 // The expiry stays only with opt.KeepTTL, which works in every kind of bucket. Of
 // several values, the latest expiry stays. The encoding stays only with opt.KeepEncoding.
 //
@@ -97,13 +99,27 @@ func merged(o *Object, merge func([]Sibling) ([]byte, error), opt Write) ([]byte
 		}
 	}
 	value, err := merge(o.Siblings)
-	if err == nil && write.ContentEncoding == "" && isJSONType(write.ContentType) && !json.Valid(value) {
+	noLines := opt.ContentType != "" && len(value) == 0 // the caller has removed the last of its JSON lines
+	if err == nil && write.ContentEncoding == "" && isJSONType(write.ContentType) && !noLines && !isJSON(value) {
 		if opt.ContentType != "" {
 			return nil, write, badParameter("Content-Type", "the result of merge is no JSON, but its Content-Type is "+opt.ContentType)
 		}
 		write.ContentType = "application/octet-stream"
 	}
 	return value, write, err
+}
+
+// isJSON reports whether text is one JSON value, or has one on each line that is not blank.
+func isJSON(text []byte) bool {
+	if json.Valid(text) {
+		return true
+	}
+	for line := range bytes.Lines(text) {
+		if len(bytes.Trim(line, " \t\r\n")) > 0 && !json.Valid(line) {
+			return false
+		}
+	}
+	return len(bytes.TrimSpace(text)) > 0
 }
 
 func isJSONType(contentType string) bool {

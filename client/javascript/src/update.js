@@ -177,7 +177,10 @@ function contentOf(value, old, options) {
   if (json) return { contentEncoding };
   const contentType = options.contentType ?? old?.contentType;
   const claimsJSON = !contentEncoding && /^\s*(application\/|[^;]*\+)json\s*(;|$)/i.test(contentType ?? '');
-  if (!claimsJSON || isJSON(encode(value).body)) return { contentType, contentEncoding };
+  if (!claimsJSON) return { contentType, contentEncoding };
+  const { body } = encode(value);
+  const noLines = options.contentType && body.length === 0; // the caller has removed the last of its JSON lines
+  if (noLines || isJSON(body)) return { contentType, contentEncoding };
   if (options.contentType) throw new TypeError(`the result of merge is not JSON, but its type is ${contentType}; return { json: value }`);
   return { contentEncoding };
 }

@@ -113,10 +113,26 @@ export function encode(value) {
   throw new TypeError('a value is a string, bytes, or { json: anything }');
 }
 
-/** @param {Uint8Array} bytes */
+/**
+ * Whether the bytes are one JSON value, or one on each line that is not blank.
+ * @param {Uint8Array} bytes
+ */
 export function isJSON(bytes) {
+  let text;
   try {
-    JSON.parse(decoder.decode(bytes));
+    text = decoder.decode(bytes);
+  } catch {
+    return false;
+  }
+  if (parses(text)) return true;
+  const lines = text.split('\n').filter((line) => /[^ \t\r]/.test(line));
+  return lines.length > 0 && lines.every(parses);
+}
+
+/** @param {string} text */
+function parses(text) {
+  try {
+    JSON.parse(text);
     return true;
   } catch {
     return false;

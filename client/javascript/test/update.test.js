@@ -50,6 +50,12 @@ test('update labels only JSON as JSON, and can keep the encoding', async (t) => 
   for (const [value, options, type, encoding] of [
     ['paid', {}, 'text/plain; charset=utf-8'],
     ['"paid"', {}, json],
+    ['{}\r\n\r\n[2]', {}, json],
+    ['{}\n{}\n', { contentType: 'application/json' }, 'application/json'],
+    ['{}\n{', {}, 'text/plain; charset=utf-8'],
+    ['1 2', {}, 'text/plain; charset=utf-8'],
+    ['', {}, 'text/plain; charset=utf-8'],
+    ['', { contentType: 'application/json' }, 'application/json'],
     [packed, {}, 'application/octet-stream'],
     [packed, { keepEncoding: true }, json, 'gzip'],
     [packed, { keepEncoding: true, contentEncoding: 'br' }, json, 'br'],

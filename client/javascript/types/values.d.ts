@@ -6,7 +6,10 @@ export function encode(value: Input): {
     body: Uint8Array;
     type: string;
 };
-/** @param {Uint8Array} bytes */
+/**
+ * Whether the bytes are one JSON value, or one on each line that is not blank.
+ * @param {Uint8Array} bytes
+ */
 export function isJSON(bytes: Uint8Array): boolean;
 /** @param {Key} data */
 export function bytesOf(data: Key): Uint8Array;

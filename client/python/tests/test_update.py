@@ -22,6 +22,8 @@ class Update(unittest.TestCase):
         for merged, options, want in [
             ("paid", {}, (b"paid", TEXT)), ("NaN", {}, (b"NaN", TEXT)), (b"\xff", {}, (b"\xff", "application/octet-stream")),
             ("[1]", {}, (b"[1]", JSON)), ([1], {}, (b"[1]", JSON)), ("paid", {"as_json": True}, (b'"paid"', JSON)),
+            ("{}\r\n\r\n[2]", {}, (b"{}\r\n\r\n[2]", JSON)), ("{}\n{}\n", {"content_type": JSON}, (b"{}\n{}\n", JSON)),
+            ("{}\n{", {}, (b"{}\n{", TEXT)), ("1 2", {}, (b"1 2", TEXT)), ("", {}, (b"", TEXT)), ("", {"content_type": JSON}, (b"", JSON)),
         ]:
             w.script = [found({}), answer(204)]
             await w.bucket.update("k", lambda _: merged, **options)

@@ -41,7 +41,8 @@ class Format:
         if encoding and not isinstance(merged, bytes):
             raise TypeError(f"the value has the encoding {encoding}, so merge must return bytes in that encoding")
         media = self.content_type or (siblings[0].content_type if raw and siblings else "") or default_type
-        if raw and not encoding and _is_broken_json(media, body):
+        no_lines = self.content_type and not body  # the caller has removed the last of its JSON lines
+        if raw and not encoding and not no_lines and _is_broken_json(media, body):
             if self.content_type:
                 raise ValueError(f"the result of merge is no JSON, but content_type is {media}; as_json=True stores a str as JSON")
             media = default_type
@@ -50,14 +51,20 @@ class Format:
 
 def _is_broken_json(content_type: str, body: bytes) -> bool:
     media = content_type.partition(";")[0].strip().lower()
-    if media == "application/json" or media.endswith("+json"):
-        try:
-            json.loads(body.decode(), parse_int=str, parse_constant=int)  # JSON has integers of any length, and no NaN
-        except ValueError:
-            return True
-        except RecursionError:  # too deep for Python, but maybe not for the reader
-            pass
-    return False
+    if media != "application/json" and not media.endswith("+json") or _parses(body):
+        return False
+    lines = [line for line in body.split(b"\n") if line.strip(b" \t\r")]
+    return not lines or not all(map(_parses, lines))
+
+
+def _parses(text: bytes) -> bool:
+    try:
+        json.loads(text.decode(), parse_int=str, parse_constant=int)  # JSON has integers of any length, and no NaN
+    except ValueError:
+        return False
+    except RecursionError:  # too deep for Python, but maybe not for the reader
+        pass
+    return True
 
 
 class Reading:
