@@ -32,6 +32,7 @@ type fields map[string][]byte
 
 // fields picks the members out of a valid JSON object. Of other members that hold something, it leaves a note.
 func (s *source) fields(object []byte, valueField string) (fields, error) {
+	const mostNotes = 20 // the input may have any number of names
 	f := make(fields, 4)
 	for name, item := range members(object) {
 		if field := s.cased[name]; field != "" && describes(field, item) {
@@ -47,6 +48,7 @@ func (s *source) fields(object []byte, valueField string) (fields, error) {
 			}
 			f[name] = item
 		case strings.HasPrefix(s.KeyField, name+".") || strings.HasPrefix(valueField, name+"."):
+		case len(s.noted) >= mostNotes:
 		case !s.noted[name] && !slices.Contains(ofTheWrite, name) && string(item) != `""` && string(item) != "null":
 			s.note(shorten(name), "%q is not stored; --raw stores whole records", shorten(name))
 		}

@@ -16,6 +16,7 @@ type rowReader struct {
 
 	rest   []byte // of the present line, with its end
 	length int64  // bytes used for the present row
+	ended  bool   // the present line has a line end
 }
 
 type cell struct {
@@ -72,6 +73,7 @@ func (r *rowReader) readLine() (err error) {
 	var length int64
 	r.rest, length, err = r.lines.read(maxLine - int(r.length))
 	r.length += length
+	r.ended = bytes.HasSuffix(r.rest, []byte("\n")) || bytes.HasSuffix(r.rest, []byte("\r"))
 	return err
 }
 

@@ -36,11 +36,10 @@ type source struct {
 
 // note tells the user, once for each topic, of something in the input that is not stored as it stands.
 func (s *source) note(topic, format string, args ...any) {
-	const mostTopics = 20
 	if s.noted == nil {
 		s.noted = map[string]bool{}
 	}
-	if !s.noted[topic] && len(s.noted) < mostTopics {
+	if !s.noted[topic] {
 		s.noted[topic] = true
 		s.notes = append(s.notes, fmt.Sprintf(format, args...))
 	}

@@ -143,8 +143,15 @@ func (t *tableReader) next() ([]byte, int64, error) {
 		return nil, length, r.fault
 	case r.filled == 0:
 		return nil, length, nil
-	case r.count < len(t.names) || r.width > len(t.names):
-		return nil, length, t.wrongCount(r)
+	case r.width > len(t.names):
+		return nil, length, t.wrongCount(r, fmt.Sprintf("put a cell with %q in quotes", t.rows.comma))
+	case r.count < len(t.names):
+		if fault := t.shortRowFault(r); fault != "" {
+			return nil, length, t.wrongCount(r, fault)
+		}
+		t.note("short rows", "line %d has %d of the header's %d cells; in all such rows, the cells at the end count as empty",
+			r.line, r.count, len(t.names))
+		r.cells = append(r.cells, make([]cell, len(t.names)-r.count)...)
 	case t.repeatsHeader(r):
 		t.note("header", "line %d repeats the header and is not stored", r.line)
 		return nil, length, nil
@@ -153,21 +160,40 @@ func (t *tableReader) next() ([]byte, int64, error) {
 	return text, length, err
 }
 
-func (t *tableReader) wrongCount(r row) error {
-	advice := ""
-	switch last := t.rows.lines.line; {
-	case last > r.line:
-		advice = fmt.Sprintf("; a quote makes one row of lines %d to %d", r.line, last)
-	case r.count > len(t.names):
-		advice = fmt.Sprintf("; put a cell with %q in quotes", t.rows.comma)
+// shortRowFault says why a row with too few cells is no record. It returns "" if the row only leaves out empty cells.
+func (t *tableReader) shortRowFault(r row) string {
+	switch {
+	case !t.rows.ended:
+		return "the file seems cut off; if the row is whole, add a line end"
+	case r.count == 1 && bytes.ContainsAny(r.cells[0].text, ",;\t|\r\n"):
+		return fmt.Sprintf("the whole row is one cell; separate cells by %q", t.rows.comma)
+	case r.count == 1 && !r.cells[0].quoted && bytes.IndexAny(r.cells[0].text, "#(`\x1a") == 0: // DOS ends a file with \x1a
+		return "the row looks like a comment or a footer; remove it, or put a key in quotes"
+	case r.count <= t.key:
+		return "the row ends before its key"
+	case t.namesKeyColumn(r):
+		return "the row looks like the header of another table"
+	case !t.Raw && slices.Contains(t.names[r.count:], t.ValueField): // a bare key must not erase a stored value
+		return fmt.Sprintf("the row ends before its value; for an empty value, add %q up to that column", t.rows.comma)
 	}
-	return badRecord{fmt.Errorf("wrong number of fields: %d, and the header has %d%s", r.count, len(t.names), advice)}
+	return ""
+}
+
+func (t *tableReader) wrongCount(r row, advice string) error {
+	if last := t.rows.lines.line; last > r.line && (t.rows.ended || r.count > len(t.names)) {
+		advice = fmt.Sprintf("a quote makes one row of lines %d to %d", r.line, last)
+	}
+	return badRecord{fmt.Errorf("wrong number of fields: %d, and the header has %d; %s", r.count, len(t.names), advice)}
 }
 
 // repeatsHeader recognises the header of a second file that was appended to the first.
 func (t *tableReader) repeatsHeader(r row) bool {
+	return len(t.names) > 1 && t.namesKeyColumn(r) && slices.Equal(t.columns(r), t.names)
+}
+
+func (t *tableReader) namesKeyColumn(r row) bool {
 	key := bytes.TrimSpace(bytes.TrimPrefix(r.cells[t.key].text, []byte(byteOrderMark)))
-	return len(t.names) > 1 && strings.EqualFold(string(key), t.KeyField) && slices.Equal(t.columns(r), t.names)
+	return strings.EqualFold(string(key), t.KeyField)
 }
 
 // object returns a row as JSON, in the order of the columns. A column without a name is called by its number, and is

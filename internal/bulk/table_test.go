@@ -41,13 +41,77 @@ func TestWhatATableLosesIsNamed(t *testing.T) {
 
 func TestFaultsOfRowsAreNamedByLine(t *testing.T) {
 	wantRead(t, keyValue, "key,value\nb\n\"c\nd\",2\n,3\ne,4,5\nf,\"Weird\" Al\n\"g,1\nh,2\"\nz,9",
-		"line 2: wrong number of fields: 1, and the header has 2",
+		"line 2: wrong number of fields: 1, and the header has 2; the row ends before its value; for an empty value, add ',' up to that column",
 		"c\nd=2",
 		`line 5: field "key" holds no key`,
 		"line 6: wrong number of fields: 3, and the header has 2; put a cell with ',' in quotes",
 		"line 7: text follows the closing quote of a cell…",
 		"line 8: wrong number of fields: 1, and the header has 2; a quote makes one row of lines 8 to 9",
 		"z=9")
+}
+
+func TestRowsMayLeaveOutEmptyCellsAtTheEnd(t *testing.T) {
+	for _, end := range []string{"\n", "\r\n", "\r"} {
+		wantRead(t, wholeRow, strings.ReplaceAll("id,name,ended\n7,plum\n8\n9,fig,May", "\n", end),
+			"note: line 2 has 2 of the header's 3 cells; in all such rows, the cells at the end count as empty",
+			`7={"id":"7","name":"plum","ended":""}`, `8={"id":"8","name":"","ended":""}`, `9={"id":"9","name":"fig","ended":"May"}`)
+	}
+	wantRead(t, keyValue, csvHeader+"a,\"1\n2\"\nb,\nc,Mw==,base64\n", "note: line 2 has 2 of…", "a=1\n2", "b=", "c=3")
+	wantRead(t, wholeRow, "id,value,\n7\n", "note: line 2 has 1 of…", `7={"id":"7","value":""}`)
+}
+
+func TestManyUnusedColumnsHideNoOtherNote(t *testing.T) {
+	names := strings.Join(strings.Split("abcdefghijklmnopqrstuvwxyz", ""), ",")
+	got := readAll(keyValue, "key,value,"+names+"\na,1,"+names+"\nb,2\n")
+	if len(got) != 23 || !strings.HasPrefix(got[21], "note: line 3 has 2 of") {
+		t.Errorf("want 20 notes of columns, and one of the short row: %q", got)
+	}
+}
+
+func TestAShortRowWithoutALineEndMayBeCutOff(t *testing.T) {
+	const last = `8,"pear"`
+	for _, cut := range []string{"8", "8,", "8,pe", "8,p\xc3", last, "8,\"a\nb\""} {
+		got := readAll(wholeRow, "id,name,ended\n7,plum\n"+cut)
+		if len(got) != 3 || !strings.HasPrefix(got[2], "line 3: ") || !strings.Contains(got[2], "cut off") {
+			t.Errorf("%q: %q", cut, got)
+		}
+	}
+	wantRead(t, wholeRow, "id,name,ended\n"+last+",", `8={"id":"8","name":"pear","ended":""}`)
+}
+
+func TestShortRowsThatAreNoRecords(t *testing.T) {
+	const wrong = "line 2: wrong number of fields…"
+	wantRead(t, keyValue, "value,key\n1\n", wrong)
+	wantRead(t, keyValue, "key,note,value\na,1\n", wrong)
+	for _, row := range []string{"7;plum;May", `"7,plum,May"`, "\"7\n8\"", "ID,ended", "(3 rows)", "# end", "```", "\x1a"} {
+		wantRead(t, wholeRow, "id,name,ended\n"+row+"\n", wrong)
+	}
+	wantRead(t, wholeRow, "id,name\n\"#7\"\n", "note: line 2 has 1 of…", `#7={"id":"#7","name":""}`)
+	wantRead(t, wholeRow, "id,name,ended\n7;8,id\n", "note: line 2 has 2 of…", `7;8={"id":"7;8","name":"id","ended":""}`)
+}
+
+// A table has the same records with and without the empty cells at the ends of its rows. If the file is cut before the last
+// column, each record that is read is whole.
+func FuzzShortRows(f *testing.F) {
+	f.Add("plum", "", uint(4))
+	f.Add("a\n\"b\",", "x", uint(5))
+	f.Add("", "", uint(1))
+	f.Fuzz(func(t *testing.T, name, city string, cut uint) {
+		records := func(row string) []string {
+			return slices.DeleteFunc(readAll(wholeRow, "id,name,city,ended\n"+row), func(s string) bool { return !strings.HasPrefix(s, "7=") })
+		}
+		var full strings.Builder
+		if err := csv.NewWriter(&full).WriteAll([][]string{{"7", name, city, ""}}); err != nil {
+			t.Fatal(err)
+		}
+		short := strings.TrimRight(full.String(), ",\n") + "\n"
+		if got, want := records(short), records(full.String()); !slices.Equal(got, want) {
+			t.Errorf("%q: %q, want %q", short, got, want)
+		}
+		if part := short[:cut%uint(len(short))]; len(records(part)) > 0 {
+			t.Errorf("%q was read as a whole row", part)
+		}
+	})
 }
 
 // After an unclosed quote, nobody knows where the next row begins.
