@@ -40,7 +40,7 @@ func (n *Node) startSweeper(context.Context) error {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { n.store.Sweeper().Run(ctx, storage.SweepDeps{Passed: passed, Rewrite: n.strong.Rewrite}) })
+	running.Go(func() { n.store.Sweeper().Run(ctx, storage.SweepDeps{Passed: passed, Rewrite: n.rewriteStrong}) })
 	n.onStop(func() {
 		cancel()
 		running.Wait()
@@ -49,6 +49,14 @@ func (n *Node) startSweeper(context.Context) error {
 		}
 	})
 	return nil
+}
+
+// rewriteStrong does nothing while the clocks are distrusted, because a register would bury its value by those clocks. The sweeper
+// asks again.
+func (n *Node) rewriteStrong(ctx context.Context, bucket, key string) {
+	if !n.clock.Passed().Behind {
+		n.strong.Rewrite(ctx, bucket, key)
+	}
 }
 
 // passedBefore returns the content of passedFile, or the zero value if that file is missing or damaged.

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"encoding/json"
+	"fmt"
 	"testing"
 	"time"
 
@@ -67,6 +68,26 @@ func TestALaptopFreesItsRoomAfterItWakes(t *testing.T) {
 			if n := w.sum("dunlin_storage_reaped_total", w.members...); int(n) != c.reaped {
 				t.Errorf("%+v: %v copies are reaped", c, n)
 			}
+		}
+	})
+}
+
+// The key's notes become due during the jump. The rewrite that drops them would find the value expired.
+func TestOldNotesTakeNoStrongValueWithThemDuringAJump(t *testing.T) {
+	inWard(t, 1, func(w ward) {
+		m := w.members[0]
+		for i := range 40 {
+			w.putOnce("/kv/sick-strong/k?ttl=24h", "v", fmt.Sprint(i))
+		}
+		before := w.sum("dunlin_storage_data_bytes", m)
+		time.Sleep(58 * time.Minute)
+		m.setWrong(twoDays)
+		time.Sleep(8 * time.Minute)
+		m.setWrong(0)
+		time.Sleep(10 * time.Minute)
+		w.expect(m, "GET /kv/sick-strong/k", "", atOnce, 200, "v")
+		if after := w.sum("dunlin_storage_data_bytes", m); after > before/2 {
+			t.Errorf("the key had %v bytes, and still has %v", before, after)
 		}
 	})
 }
