@@ -90,6 +90,7 @@ const maxAhead = 4 << 10
 func (a *api) enter(w *recorder, r *http.Request) (*http.Request, *web.Problem) {
 	w.lane, r = a.laneOf(w, r)
 	w.memory.SetOwner(w.lane.Bucket)
+	w.memory.arrived.SetOwner(w.lane.Bucket)
 	if isSmall(r) && (a.turns.Sheds(w.lane) || a.admission.Sheds(w.lane)) {
 		return r, a.waitFailure(w.lane.Bucket, writes(r.Method), admission.ErrShed)
 	}

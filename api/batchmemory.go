@@ -28,6 +28,7 @@ type batchMemory struct {
 	results          *spool
 	upload, download *budget.Client
 	line             *budget.Claim // of the line that has no step yet; nil: none
+	arrived          *budget.Claim // of api.arriving; holds a long line until that line has its claim
 }
 
 func (m *batchMemory) claim() *budget.Claim {
@@ -42,6 +43,7 @@ func (m *batchMemory) claim() *budget.Claim {
 func (m *batchMemory) setBucket(bucket string) {
 	m.bucket = bucket
 	m.claim().SetOwner(bucket)
+	m.arrived.SetOwner(bucket)
 	m.results.setOwner(bucket)
 }
 
@@ -49,18 +51,18 @@ func (m *batchMemory) setBucket(bucket string) {
 func (m *batchMemory) reserveUpload(length, longest int) error {
 	claim, next := m.claim(), min(length+batchBuffer, longest)
 	claim.SetClient(m.upload)
-	if next <= claim.Bytes() || next <= budget.MaxBeforeGrow && claim.TrySpare(next) {
+	if next <= claim.Bytes() || m.arrived.Try(next) {
 		return nil
 	}
-	if p := m.reserve((*budget.Claim).Grow, longest, func() {}); p != nil {
+	if p := m.reserve(longest, func() {}); p != nil {
 		return &refusedError{p}
 	}
 	return nil
 }
 
-// reserve makes the present line hold n bytes. It calls beforeWait if earlier lines must end first. wait is for a line that holds
-// bytes already.
-func (m *batchMemory) reserve(wait waitFunc, n int, beforeWait func()) *web.Problem {
+// reserve makes the present line hold n bytes. It calls beforeWait if earlier lines must end first.
+func (m *batchMemory) reserve(n int, beforeWait func()) *web.Problem {
+	defer m.arrived.Release()
 	claim := m.claim()
 	if claim.TrySpare(n) {
 		return nil
@@ -71,11 +73,10 @@ func (m *batchMemory) reserve(wait waitFunc, n int, beforeWait func()) *web.Prob
 			return nil
 		}
 	}
-	switch {
-	case m.results.holdsBack():
+	// Spools within a quarter of the budget leave room for any claim. A slow batch then leaves the one overdraft to writes.
+	wait := (*budget.Claim).Wait
+	if claim.Bytes() > 0 || m.results.holdsBack() && m.api.spooled.Load() > int64(m.api.opt.Memory/4) {
 		wait = (*budget.Claim).Extend
-	case claim.Bytes() == 0:
-		wait = (*budget.Claim).Wait
 	}
 	return m.api.reserveAside(m.ctx, wait, claim, n)
 }

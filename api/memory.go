@@ -22,8 +22,9 @@ const (
 // holding is the memory of a single request.
 type holding struct {
 	budget.Claim
-	traced bool          // the answer is rendered in memory
-	waited time.Duration // for memory and turns, as far as the timeout includes that
+	arrived budget.Claim  // of api.arriving
+	traced  bool          // the answer is rendered in memory
+	waited  time.Duration // for memory and turns, as far as the timeout includes that
 }
 
 // tiny reports whether the request can hold n bytes without the budget. Most requests can, and so they share no lock.
@@ -54,7 +55,7 @@ func recorderOf(w http.ResponseWriter) *recorder {
 	return w.(*recorder)
 }
 
-// waitFunc is the method Wait, Extend or Grow of budget.Claim.
+// waitFunc is the method Wait or Extend of budget.Claim.
 type waitFunc func(*budget.Claim, context.Context, int) error
 
 // reserve waits until the request holds n bytes. The caller keeps nothing large meanwhile.

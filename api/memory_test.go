@@ -49,7 +49,7 @@ func inWorldWith(t *testing.T, opt Options, test func(t *testing.T, w tightWorld
 		test(t, w)
 		w.server.Close()
 		time.Sleep(time.Minute)
-		if s := w.stats(); s.Used != 0 || s.Waiting != 0 || w.flight() != 0 {
+		if s := w.stats(); s.Used+w.handler.api.arriving.Stats().Used != 0 || s.Waiting != 0 || w.flight() != 0 {
 			t.Errorf("at the end: %+v, and %d slots are taken", s, w.flight())
 		}
 	})
@@ -167,7 +167,10 @@ func TestAStalledUploadIsClosed(t *testing.T) {
 		requestText("POST /batch", "", largePutLine("new")),
 	} {
 		inTightWorld(t, func(t *testing.T, w tightWorld) {
-			c, answer := w.open(request[:550<<10]), make(chan string)
+			others := w.handler.api.arriving.Claim(nil) // so that an upload without a length claims the budget
+			others.Set(w.stats().Limit)
+			defer others.Release()
+			c, answer := w.open(request[:50<<10]), make(chan string)
 			go func() {
 				body, _ := wholeAnswer(c)
 				answer <- body

@@ -111,7 +111,7 @@ func (a *api) readBody(w *recorder, r *http.Request) ([]byte, *web.Problem) {
 }
 
 // awaitUpload waits for the memory of a body of at most size bytes, and returns the body. It reads the beginning first, so a body that
-// ends or stalls there needs no further memory. For a body without a length, the beginning goes on while memory is spare.
+// ends or stalls there needs no further memory. For a body without a length, the beginning goes on while api.arriving has room.
 func (a *api) awaitUpload(w *recorder, r *http.Request, up *upload, size int) (io.Reader, *web.Problem) {
 	declared := r.ContentLength >= 0
 	if declared && w.memory.TrySpare(size) {
@@ -126,15 +126,16 @@ func (a *api) awaitUpload(w *recorder, r *http.Request, up *upload, size int) (i
 		if pieces = append(pieces, bytes.NewReader(piece)); len(piece) < n {
 			return io.MultiReader(pieces...), nil
 		}
-		if next := up.arrived + uploadPiece; declared || next > min(size, budget.MaxBeforeGrow) || !w.memory.TrySpare(next) {
+		if declared || up.arrived > size || !w.memory.arrived.Try(up.arrived+uploadPiece) {
 			break
 		}
 	}
 	_ = up.rc.SetReadDeadline(time.Time{}) // the wait is not the client's fault
-	if p := a.reserveBy((*budget.Claim).Grow, w, r, size); p != nil {
+	if p := a.reserve(w, r, size); p != nil {
 		a.timeouts.DropBegun(w, r)
 		return nil, p
 	}
+	w.memory.arrived.Release()
 	_ = up.rc.SetReadDeadline(time.Now().Add(a.opt.BodyTimeout))
 	return io.MultiReader(append(pieces, up)...), nil
 }

@@ -72,7 +72,7 @@ func TestAnUploadWithoutALengthClaimsWhatHasArrived(t *testing.T) {
 			for range clients {
 				w.open(request[:sent])
 			}
-			if s := w.stats(); s.Waits > 0 || s.Used < clients*sent || s.Used > 2*clients*sent {
+			if s := w.handler.api.arriving.Stats(); w.stats().Used > 0 || s.Used < clients*sent || s.Used > 2*clients*sent {
 				t.Errorf("%.20s: %+v", request, s)
 			}
 		})
@@ -141,6 +141,37 @@ func TestAnIdleNodeAnswersWholePages(t *testing.T) {
 			if n := strings.Count(w.want(200, "GET", "/kv/shop?limit=10000&values="+values, "").Body.String(), `"item`); n != MaxLimit {
 				t.Errorf("values=%s: %d keys", values, n)
 			}
+		}
+	})
+}
+
+func TestUploadsWithoutALengthStarveNoRead(t *testing.T) {
+	inWorldWith(t, Options{Memory: 8 << 20}, func(t *testing.T, w tightWorld) {
+		w.put("/kv/b/small", largeValue[:20<<10])
+		var clients sync.WaitGroup
+		end := time.Now().Add(30 * time.Second)
+		for i := range 30 {
+			clients.Go(func() {
+				for time.Now().Before(end) {
+					_, _ = trickle(w.pipes.Dial(), chunkedText(fmt.Sprintf("PUT /kv/b/%d?replace=true", i), largeValue), 200<<10)
+				}
+			})
+		}
+		time.Sleep(2500 * time.Millisecond)
+		w.want(200, "GET", "/kv/b/small?timeout=100ms", "")
+		w.want(200, "GET", "/kv/b/k0?timeout=30s", "")
+		clients.Wait()
+	})
+}
+
+// The write needs more than its bucket's share, so it needs the one claim that may exceed the budget.
+func TestSlowBatchesLeaveTheOverdraftToWrites(t *testing.T) {
+	inWorldWith(t, Options{Memory: 8 << 20}, func(t *testing.T, w tightWorld) {
+		for range 30 {
+			w.open(requestText("POST /batch", "", getLine("none")+largePutLine("new"))[:300<<10])
+		}
+		if w.put("/kv/shop/k?timeout=1s", largeValue); w.stats().Waiting == 0 {
+			t.Error("the budget was not short")
 		}
 	})
 }

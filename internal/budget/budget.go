@@ -23,8 +23,6 @@ const (
 	Tiny = 32 << 10
 	// small is the size up to which a claim may use the reserve.
 	small = 512 << 10
-	// MaxBeforeGrow is the most that a claim may hold when it calls Grow.
-	MaxBeforeGrow = small
 )
 
 // For returns the limit of the budget of a process whose heap may have so many bytes. The rest is for the store, for
@@ -165,15 +163,6 @@ func (c *Claim) Extend(ctx context.Context, n int) error {
 		return nil
 	}
 	return c.wait(ctx, n, true)
-}
-
-// Grow is Extend for a claim whose release depends on a client. Such a claim never exceeds the budget, because other work would then
-// wait for that client. The claim must have its bytes from TrySpare, and at most MaxBeforeGrow.
-func (c *Claim) Grow(ctx context.Context, n int) error {
-	if c.Try(n) {
-		return nil
-	}
-	return c.wait(ctx, n, false)
 }
 
 func (c *Claim) wait(ctx context.Context, n int, extends bool) error {

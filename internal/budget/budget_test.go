@@ -176,20 +176,3 @@ func TestModestOwnersPassButStarveNobody(t *testing.T) {
 		}
 	})
 }
-
-func TestAnUploadLeavesTheOverdraftToWrites(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := New(16 * mib)
-		upload, write := holding(b, nil, MaxBeforeGrow), holding(b, nil, 14*mib)
-		go upload.Grow(t.Context(), mib)
-		synctest.Wait()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if err := holding(b, nil, mib).Extend(ctx, 6*mib); err != nil || b.Stats().Waiting != 1 {
-			t.Errorf("%v: %+v", err, b.Stats())
-		}
-		if write.Release(); b.Stats().Waiting != 0 {
-			t.Error("the upload still waits")
-		}
-	})
-}
