@@ -63,7 +63,17 @@ func (l *logs) detach() error {
 	return err
 }
 
-// size returns the bytes of all memtables. badger holds the lock while it creates a file, so size may return its last result instead.
+// nextTable returns the tableBytes of the memtable that takes commits.
+func (l *logs) nextTable() uint64 {
+	l.lock.RLock()
+	defer l.lock.RUnlock()
+	if l.closed || l.mutable.IsNil() {
+		return 0
+	}
+	return uint64(tableBytes(entriesOf(l.mutable)))
+}
+
+// size returns the tableBytes of all memtables. badger holds the lock while it creates a file, so size may return its last result instead.
 func (l *logs) size() uint64 {
 	if l == nil {
 		return 0
@@ -77,10 +87,10 @@ func (l *logs) size() uint64 {
 	}
 	var sum int64
 	if !l.mutable.IsNil() {
-		sum = entriesOf(l.mutable).MemSize()
+		sum = tableBytes(entriesOf(l.mutable))
 	}
 	for _, m := range l.immutable.Seq2() {
-		sum += entriesOf(m).MemSize()
+		sum += tableBytes(entriesOf(m))
 	}
 	l.bytes.Store(uint64(sum))
 	return uint64(sum)
@@ -105,7 +115,7 @@ func (x *Index) RoomToCommit() error {
 	if last := x.logs.measured.Load(); size < x.nearlyFull || last != nil && time.Since(*last) < roomEvery {
 		return nil
 	}
-	if err := x.room(uint64(size)); err != nil {
+	if err := x.room(x.logs.nextTable()); err != nil {
 		return err
 	}
 	x.logs.measured.Store(new(time.Now()))

@@ -101,3 +101,28 @@ func TestUsageAfterClose(t *testing.T) {
 		t.Errorf("%+v, %v", x.Usage(), err)
 	}
 }
+
+// The fillers of Flush take megabytes of a memtable, and almost nothing of its table. A nearly full disk must not refuse deletes for them.
+func TestFillersNeedLittleRoom(t *testing.T) {
+	const room = 512 << 10
+	x, err := Open(t.TempDir(), Options{Logger: slog.New(slog.DiscardHandler), Room: func(bytes uint64) error {
+		if bytes > room {
+			return errNoRoom
+		}
+		return nil
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var most uint64
+	err = x.Flush(t.Context(), func() error {
+		most = max(most, x.Usage().Logs)
+		return x.RoomToCommit()
+	})
+	if table := x.Usage().Tables; err != nil || most > room || most < table {
+		t.Errorf("the memtables counted up to %d bytes, and their table has %d: %v", most, table, err)
+	}
+	if err := x.Close(time.Minute); err != nil {
+		t.Error(err)
+	}
+}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/dgraph-io/badger/v4"
+	"github.com/dgraph-io/badger/v4/skl"
+	"github.com/dgraph-io/badger/v4/y"
 )
 
 // badger has a log for each memtable, named by its number, and removes the log when the memtable is in a table. Only these names tell what is
@@ -105,6 +107,17 @@ func addFiller(t Txn, bytes int64) error {
 		}
 	}
 	return t.Delete(lowestKey)
+}
+
+// tableBytes estimates the table of a memtable. The keys of fillers do not count, because a table stores their common prefix once a block.
+func tableBytes(entries *skl.Skiplist) int64 {
+	it := entries.NewIterator()
+	defer it.Close()
+	var fillers int64
+	for it.Seek(y.KeyWithTs(fillerKey, 0)); it.Valid() && it.Key()[0] == fillerKey[0]; it.Next() {
+		fillers += int64(len(y.ParseKey(it.Key())))
+	}
+	return entries.MemSize() - fillers
 }
 
 func (x *Index) update(fn func(Txn) error) error {

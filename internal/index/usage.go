@@ -2,7 +2,7 @@ package index
 
 // Usage is what the index has on the disk, in bytes.
 type Usage struct {
-	Logs    uint64 // of memtables that are not written to tables yet
+	Logs    uint64 // of memtables that are not written to tables yet, without the keys that Flush fills them with
 	Level0  uint64
 	Base    uint64 // the level that level 0 is compacted into
 	Tables  uint64 // of all levels

@@ -55,3 +55,21 @@ func TestCollectionLeavesTheRoomForDeletes(t *testing.T) {
 		t.Errorf("after the deletes: segments %v, %v", s.journal.ids(), err)
 	}
 }
+
+// A short disk makes the store flush its memtable, again and again. Deletes arrive at each step of such a flush.
+func TestAFlushLeavesTheRoomForDeletes(t *testing.T) {
+	const keys = 20 // more than a flush has steps
+	s, leave := openShrinkable(t, Options{})
+	for i := range keys {
+		put(t, s, numberedKey(i), noise("v", 4<<10))
+	}
+	leave(diskguard.NoUpkeep, 2<<20)
+	deleted := 0
+	must(t, s.index.Flush(t.Context(), func() error {
+		if s.guard.Measure(); deleted < keys {
+			mustMint(t, s, numberedKey(deleted), vclock.Write{Deleted: true, LastWriteWins: true})
+			deleted++
+		}
+		return nil
+	}))
+}
