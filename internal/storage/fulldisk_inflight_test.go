@@ -176,3 +176,31 @@ func TestMinFreeAtOpening(t *testing.T) {
 		t.Errorf("no room to open: %v", err)
 	}
 }
+
+// The guard counts each written byte twice until it measures again. That estimate alone refuses nothing, so writes that come one after the
+// other get almost all the room.
+func TestGuardAdmitsWritesThatFit(t *testing.T) {
+	const minFree, room, size = 256 << 20, 12 << 20, 512 << 10
+	d := newSpace(minFree+room, 1<<30)
+	s, _ := openTest(t, t.TempDir(), Options{Durability: OS, MinFree: minFree, Statfs: d.statfs})
+	for i := range room/size - 2*diskguard.WriteCopies {
+		put(t, s, numberedKey(i), noise("v", size))
+		d.free.Store(d.free.Load() - size)
+	}
+	if st := s.Status(); st.Full {
+		t.Errorf("status %+v", st)
+	}
+}
+
+// A full node must start, because only a running node can delete.
+func TestAStoreOpensOnADiskThatRefusesWrites(t *testing.T) {
+	path := t.TempDir()
+	s, d := openTest(t, path, Options{})
+	put(t, s, logKey("k"), noise("v", 4<<10))
+	closeTest(t, s, d)
+	s, _ = openTest(t, path, Options{Statfs: newSpace(24<<20, 1<<30).statfs})
+	if st := s.Status(); !st.FullDelete || st.Healthy != nil || !get(t, s, logKey("k")).Found {
+		t.Errorf("status %+v", st)
+	}
+	mustMint(t, s, logKey("k"), vclock.Write{Deleted: true, LastWriteWins: true})
+}
