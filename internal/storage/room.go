@@ -40,15 +40,17 @@ func (s *Store) reserve() (index, tombstones uint64) {
 	return index, growth + u.Reserve() - index
 }
 
-// logRoom returns how many bytes the logs of changes may take together.
+// logRoom returns how many bytes the logs of changes may take together. The limit begins before a large disk is short, because the
+// last gigabyte would not last until a log of many gigabytes is trimmed.
 func (s *Store) logRoom() int64 {
-	if !s.guard.Short() {
+	if !s.guard.Low() {
 		return math.MaxInt64
 	}
 	return max(int64(s.guard.Total()/256), logsPerHeadroom*(s.guard.Headroom()-logsMargin))
 }
 
-// makeRoom frees what ordinary collection and compaction leave, whenever the disk is short. It returns when the store stops.
+// makeRoom frees what ordinary collection and compaction leave, whenever the disk is short or the logs of changes are at their limit.
+// It returns when the store stops.
 func (s *Store) makeRoom() {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.wg.Go(func() { <-s.stop; cancel() })
@@ -63,7 +65,8 @@ func (s *Store) makeRoom() {
 			return
 		case <-time.After(collectEvery):
 		}
-		if !s.guard.Short() || s.Healthy() != nil {
+		logsAtLimit := s.logs.Stats().Bytes > s.logRoom()/8*7 // trimming keeps them just below it, and only a compaction frees their room
+		if !s.guard.Short() && !logsAtLimit || s.Healthy() != nil {
 			continue
 		}
 		s.logs.CheckRoom()

@@ -6,6 +6,8 @@ const (
 	MostSegment  = 64 << 20
 	// The reserve for tombstones is at most half of MinFree, so it takes no room from clients. A small disk may keep up to smallGrowth.
 	smallGrowth = 64 << 20
+	// ShortMargin is the most headroom, in bytes, with which a disk that takes all writes is short.
+	ShortMargin = 1 << 30
 )
 
 // Segment returns the size at which a segment of the journal ends, in bytes. The guard keeps the room to collect one.
@@ -54,8 +56,12 @@ func (g *Guard) levelNow(old Level) Level {
 // Headroom returns the bytes that are left until clients' writes are refused. It may be negative.
 func (g *Guard) Headroom() int64 { return g.Available() - int64(g.Mark(NoClient)) }
 
-// Short reports whether the headroom is below half of MinFree. It measures if a measurement is due.
-func (g *Guard) Short() bool {
+// Low reports whether the headroom is below half of MinFree. It measures if a measurement is due.
+func (g *Guard) Low() bool {
 	g.refresh()
 	return g.total.Load() > 0 && g.Headroom() < int64(g.minFree.Load()/2)
 }
+
+// Short reports whether the disk refuses clients' writes, or is Low with less than ShortMargin left. A large disk that has begun to refuse
+// may need more than ShortMargin before it takes writes again. Short measures if a measurement is due.
+func (g *Guard) Short() bool { return g.Low() && (g.Headroom() < ShortMargin || g.Level() > Free) }
