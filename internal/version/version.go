@@ -12,7 +12,7 @@ import (
 )
 
 // source is the version of this source. packaging/release reads this line.
-const source = "0.5.0-dev"
+const source = "0.6.0-dev"
 
 // archived is replaced with the commit by git archive; see .gitattributes.
 const archived = "$Format:%H$"
