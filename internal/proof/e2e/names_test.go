@@ -20,7 +20,13 @@ func TestListingsAfterGoingBackAndForward(t *testing.T) {
 	listBackAndForward(t, release(t, thirdRelease))
 }
 
-// The latest release writes names, too. Each program must list by the names that the other one wrote.
+// Release 0.4 writes names, too. Each program must list by the names that the other one wrote.
+func TestListingsAfterGoingBackToTheFourthRelease(t *testing.T) {
+	heavy(t)
+	listBackAndForward(t, release(t, fourthRelease))
+}
+
+// The latest release and this program take turns in a directory of format 3.
 func TestListingsAfterGoingBackToTheLatestRelease(t *testing.T) {
 	heavy(t)
 	listBackAndForward(t, release(t, released))

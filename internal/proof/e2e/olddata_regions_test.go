@@ -21,6 +21,12 @@ func TestRegionsAndBackupOfTheLatestRelease(t *testing.T) {
 	upgradeRegionsAndRestore(t, release(t, released))
 }
 
+// Release 0.4 writes data format 2, and its backup is restored into format 3.
+func TestRegionsAndBackupOfTheFourthRelease(t *testing.T) {
+	heavy(t)
+	upgradeRegionsAndRestore(t, release(t, fourthRelease))
+}
+
 // Release 0.3 does not compress between regions, and the trailers of its backups have fewer fields.
 func TestRegionsAndBackupOfTheThirdRelease(t *testing.T) {
 	heavy(t)

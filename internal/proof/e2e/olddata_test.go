@@ -20,7 +20,8 @@ func TestDataOfEarlierPrograms(t *testing.T) {
 		name, commit string
 		format       int // of the directory
 	}{
-		{"format1", "b6e2dbe", 1}, {"0.1", firstRelease, 2}, {"0.2", secondRelease, 2}, {"0.3", thirdRelease, 2}, {"latest", released, 2},
+		{"format1", "b6e2dbe", 1}, {"0.1", firstRelease, 2}, {"0.2", secondRelease, 2}, {"0.3", thirdRelease, 2},
+		{"0.4", fourthRelease, 2}, {"latest", released, 3},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel() // they mostly wait
@@ -49,6 +50,9 @@ func openDataOf(t *testing.T, commit string, format int) {
 		counter = newSettledCounter(t, f.nodes)
 		clients = append(clients, counter, newFollowedBucket(t, f.nodes))
 	}
+	if since(fifthRelease, commit) {
+		clients = append(clients, newStrictQuota(t, f.nodes))
+	}
 	legacy := bequeath(t, f)
 	for _, p := range f.nodes {
 		if p.Process != nil {
@@ -75,7 +79,8 @@ func openDataOf(t *testing.T, commit string, format int) {
 	for _, c := range clients {
 		c.visit(t, f.nodes)
 	}
-	for i, want := range []int{2, 3, 3, 2} {
+	kept := max(format, 2)
+	for i, want := range []int{kept, 3, 3, kept} {
 		if got := formatOf(t, f.nodes[i]); got != want {
 			t.Errorf("the directory of %s now has format %d, want %d", f.nodes[i].name, got, want)
 		}
@@ -113,6 +118,7 @@ func bequeath(t *testing.T, f *flock) *legacy {
 		l.values[fmt.Sprintf("/kv/data/%03d", i)] = strings.Repeat(fmt.Sprint(i, " "), 1+i*i)
 		l.values[fmt.Sprintf("/kv/latest/%03d", i)] = fmt.Sprint(i)
 	}
+	l.values["/kv/data/noise"] = noise("legacy", 3000) // format 3 compresses the other long values
 	for path, v := range l.values {
 		want(t, 204, "PUT", a.url(path+"?w=all"), v)
 	}

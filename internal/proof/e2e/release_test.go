@@ -15,18 +15,27 @@ import (
 
 // The commits of the releases. Their programs and data work together with those of this source.
 const (
-	firstRelease  = "43ecd38" // 0.1
-	secondRelease = "a6a6468" // 0.2, the last without types, strong buckets and regions
-	thirdRelease  = "4755fc9" // 0.3, the last without feeds, settled counters and the index of names
-	fourthRelease = "9c97e4f" // 0.4
+	firstRelease  = "43ecd38"  // 0.1
+	secondRelease = "a6a6468"  // 0.2, the last without types, strong buckets and regions
+	thirdRelease  = "4755fc9"  // 0.3, the last without feeds, settled counters and the index of names
+	fourthRelease = "9c97e4f"  // 0.4, the last without data format 3, strict buckets and quotas
+	fifthRelease  = "24613391" // 0.5
 
-	released = fourthRelease // the latest
+	released = fifthRelease // the latest
 )
 
 // since reports whether commit is the release first or a later release.
 func since(first, commit string) bool {
-	releases := []string{firstRelease, secondRelease, thirdRelease, fourthRelease}
+	releases := []string{firstRelease, secondRelease, thirdRelease, fourthRelease, fifthRelease}
 	return slices.Contains(releases[slices.Index(releases, first):], commit)
+}
+
+// newFormat returns the format that a release, or thisSource, gives a new data directory.
+func newFormat(commit string) int {
+	if commit == thisSource || since(fifthRelease, commit) {
+		return 3
+	}
+	return 2
 }
 
 // release returns the program of an earlier commit, which is built from the history of this repository, once for each

@@ -53,9 +53,9 @@ func TestReleasedJobs(t *testing.T) {
 	var running sync.WaitGroup
 	for name, program := range programs {
 		running.Go(func() {
-			t.Run(name+"/fresh", func(t *testing.T) { newJobCluster(t, program, freshJobs).runRounds(name, log) })
+			t.Run(name+"/fresh", func(t *testing.T) { newJobCluster(t, program, newFormat(name), freshJobs).runRounds(name, log) })
 			t.Run(name+"/upgraded", func(t *testing.T) {
-				c := newJobCluster(t, programs[oldest], upgradedJobs)
+				c := newJobCluster(t, programs[oldest], newFormat(oldest), upgradedJobs)
 				c.use(program)
 				c.runRounds(name, log)
 			})
@@ -116,12 +116,12 @@ type jobCluster struct {
 	bin  string // has the program, as dunlin
 }
 
-// newJobCluster starts the nodes, and runs the setup of each job.
-func newJobCluster(t *testing.T, program string, jobs []job) *jobCluster {
+// newJobCluster starts the nodes in directories of the given format, and runs the setup of each job.
+func newJobCluster(t *testing.T, program string, format int, jobs []job) *jobCluster {
 	c := &jobCluster{flock: newFlock(t, 3), jobs: forEachKind(jobs), dir: t.TempDir()}
 	for i, p := range c.nodes {
 		// The ids decide which keys of a bucket with n=2 lose a replica with n3. So all programs get the same ids.
-		marker := fmt.Sprintf(`{"format":2,"node":"%032x","cluster":"e2e","created":"2026-01-01T00:00:00Z"}`, 0x81+i)
+		marker := fmt.Sprintf(`{"format":%d,"node":"%032x","cluster":"e2e","created":"2026-01-01T00:00:00Z"}`, format, 0x81+i)
 		if err := os.Mkdir(p.dir, 0o700); err != nil {
 			t.Fatal(err)
 		}

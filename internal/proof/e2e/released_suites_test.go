@@ -26,15 +26,17 @@ const (
 	oldGoTests   = `go test -count=1 -v -timeout 15m -run "$TESTS" `
 	oldE2E       = `DUNLIN_E2E_PROGRAM=$WORK/real/dunlin ` + oldGoTests + `./internal/proof/e2e`
 	oldScenarios = oldGoTests + `./internal/proof/clients -program "$WORK/real/dunlin"`
-	// These tests share a file descriptor or a failing io.Writer with the command, which does not work across processes.
-	skipInProcess = `-skip 'TestABackupDoesNotReplaceItsOwnOutput|TestChangesKeepsNoCursorOfAnUnprintedPage' `
+	// These tests share a file descriptor, a failing io.Writer or a variable with the command, which does not work across processes.
+	skipInProcess = `-skip 'TestABackupDoesNotReplaceItsOwnOutput|TestChangesKeepsNoCursorOfAnUnprintedPage|TestAnEmptyURLChangesNothing' `
 	// untimedScenarios pass on a busy machine, too.
-	untimedScenarios = "TestClientsUnderstandEachOther TestScenarios/tokens TestScenarios/fronts/(lost|listing|session|forgotten)"
+	untimedScenarios = "TestClientsUnderstandEachOther TestGoRecipes " +
+		"TestScenarios/tokens TestScenarios/fronts/(lost|listing|session|forgotten)"
 )
 
 var suites = []suite{
 	{name: "manual", tree: "old", command: oldE2E,
-		tests: "TestTutorial TestDevTour TestManualOfFeeds TestManualOfStrongBuckets TestRecipesThatExpire TestRestoreDrill TestProxies"},
+		tests: "TestTutorial TestDevTour TestManualOfFeeds TestManualOfStrongBuckets TestRecipesThatExpire TestRestoreDrill TestProxies " +
+			"TestReadmeWithDev TestManualOfReplacing"},
 	{name: "manual-programs", tree: "mixed", command: `cd "$NEW"; work=$(mktemp -d -p "$WORK") stage=packages; . .ci/lib-clients
 		ln -s "$WORK/real/dunlin" "$out"; "$WORK/mixed/.ci/examples" "$out"`},
 	{name: "contract", tree: "old", command: oldE2E,

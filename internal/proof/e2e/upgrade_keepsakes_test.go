@@ -84,3 +84,31 @@ func (k *keepsakes) check(t *testing.T, p *process) {
 		t.Errorf("%s shows the lock as %q with %v, want %d with the ETag %s and the fence %s", p.name, lock.body, lock.header, k.changes, k.etag, k.fence)
 	}
 }
+
+// strictQuota is the path of a bucket with the properties sloppy and max_size. Release 0.5 is the first that knows them, and it stores
+// them in a record of their own.
+type strictQuota string
+
+const strictQuotaProperties = `"sloppy":false,"max_size":"1GB"`
+
+func newStrictQuota(t *testing.T, nodes []*process) strictQuota {
+	t.Helper()
+	setEverywhere(t, nodes, "kept-quota", "{"+strictQuotaProperties+"}")
+	return "/buckets/kept-quota"
+}
+
+// visit checks that each running node shows both properties.
+func (path strictQuota) visit(t *testing.T, nodes []*process) {
+	t.Helper()
+	for _, p := range nodes {
+		if p.Process == nil {
+			continue
+		}
+		got := want(t, 200, "GET", p.url(string(path)), "").body
+		for property := range strings.SplitSeq(strictQuotaProperties, ",") {
+			if !strings.Contains(got, property) {
+				t.Errorf("%s shows %s without %s: %s", p.name, path, property, got)
+			}
+		}
+	}
+}

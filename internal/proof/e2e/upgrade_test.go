@@ -28,6 +28,12 @@ func TestRollingUpgrade(t *testing.T) {
 	upgradeAndGoBack(t, released)
 }
 
+// Release 0.4 writes data format 2. The node that joins has format 3.
+func TestRollingUpgradeFromTheFourthRelease(t *testing.T) {
+	heavy(t)
+	upgradeAndGoBack(t, fourthRelease)
+}
+
 // Release 0.3 has typed and strong keys, but no feeds and no settled counters.
 func TestRollingUpgradeFromTheThirdRelease(t *testing.T) {
 	heavy(t)
@@ -76,6 +82,9 @@ func beginUpgrade(t *testing.T, commit string) *upgrade {
 		counter = newSettledCounter(t, f.nodes[:3])
 		visitors = []visitor{counter, newFollowedBucket(t, f.nodes[:3])}
 	}
+	if since(fifthRelease, commit) {
+		visitors = append(visitors, newStrictQuota(t, f.nodes[:3]))
+	}
 	u := startUpgrade(f, commit, f.nodes[:3]...)
 	if commit != firstRelease {
 		u.regular = newRegular(t, f.nodes[0])
@@ -89,6 +98,9 @@ func beginUpgrade(t *testing.T, commit string) *upgrade {
 		counter.checkFormat(t, f.nodes[0])
 	}
 	u.restart(f.nodes[0], binary)
+	if got := formatOf(t, f.nodes[0]); got != newFormat(commit) {
+		t.Errorf("the upgraded directory has format %d, want %d", got, newFormat(commit))
+	}
 	f.start(f.nodes[3])
 	f.ready(f.nodes[3])
 	f.settledAt(4, f.nodes...)
