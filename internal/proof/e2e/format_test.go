@@ -48,6 +48,7 @@ func TestUpgradeToFormat3AndGoingBack(t *testing.T) {
 		p.program = program
 		f.start(p)
 		f.ready(f.nodes...)
+		judged(t, f.nodes, "n1", "n2", "n3")
 		if got := formatOf(t, p); got != format {
 			t.Fatalf("%s has format %d, want %d", p.name, got, format)
 		}
