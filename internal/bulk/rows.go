@@ -132,5 +132,6 @@ func (r *rowReader) quoted() (text []byte, err error) {
 }
 
 func openQuote(line int64, until string) error {
-	return fmt.Errorf("line %d: a cell begins with a quote that is not closed before %s; close or remove the quote", line, until)
+	return fmt.Errorf("line %d: a cell begins with a quote that is not closed before %s; close or remove the quote, "+
+		"unless the file was cut off", line, until)
 }

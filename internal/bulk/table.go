@@ -169,6 +169,10 @@ func (t *tableReader) shortRowFault(r row) string {
 		return fmt.Sprintf("the whole row is one cell; separate cells by %q", t.rows.comma)
 	case r.count == 1 && !r.cells[0].quoted && bytes.IndexAny(r.cells[0].text, "#(`\x1a") == 0: // DOS ends a file with \x1a
 		return "the row looks like a comment or a footer; remove it, or put a key in quotes"
+	case !r.cells[0].quoted && bytes.HasPrefix(r.cells[0].text, []byte("---")):
+		return "the row looks like a ruler; remove it, or put its first cell in quotes"
+	case !r.cells[0].quoted && t.rows.comma == ',' && bytes.ContainsAny(r.cells[0].text, ";\t"): // its commas may be decimal ones
+		return "the row seems to have other separators than the header; correct them, or put its first cell in quotes"
 	case r.count <= t.key:
 		return "the row ends before its key"
 	case t.namesKeyColumn(r):

@@ -83,11 +83,11 @@ func TestShortRowsThatAreNoRecords(t *testing.T) {
 	const wrong = "line 2: wrong number of fields…"
 	wantRead(t, keyValue, "value,key\n1\n", wrong)
 	wantRead(t, keyValue, "key,note,value\na,1\n", wrong)
-	for _, row := range []string{"7;plum;May", `"7,plum,May"`, "\"7\n8\"", "ID,ended", "(3 rows)", "# end", "```", "\x1a"} {
+	for _, row := range []string{"7;plum;May", `"7,plum,May"`, "\"7\n8\"", "ID,ended", "(3 rows)", "# end", "```", "\x1a", "--- ---", "7;1,5;x"} {
 		wantRead(t, wholeRow, "id,name,ended\n"+row+"\n", wrong)
 	}
 	wantRead(t, wholeRow, "id,name\n\"#7\"\n", "note: line 2 has 1 of…", `#7={"id":"#7","name":""}`)
-	wantRead(t, wholeRow, "id,name,ended\n7;8,id\n", "note: line 2 has 2 of…", `7;8={"id":"7;8","name":"id","ended":""}`)
+	wantRead(t, wholeRow, "id,name,ended\n\"7;8\",id\n", "note: line 2 has 2 of…", `7;8={"id":"7;8","name":"id","ended":""}`)
 }
 
 // A table has the same records with and without the empty cells at the ends of its rows. If the file is cut before the last
