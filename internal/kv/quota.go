@@ -3,9 +3,11 @@ package kv
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/usage"
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 // Usage measures buckets. Its methods are those of usage.Counter and usage.Quotas.
@@ -44,9 +46,11 @@ func (s *Service) overQuota(w *Write) error {
 	return nil
 }
 
-// passesQuota accepts a write that replaces at least as many bytes as it brings, and the retry of a write that was done.
+// passesQuota accepts an overwrite that is no larger than a value of its key, and the retry of a write that was done. An overwrite may
+// lose a race and become a sibling. So a comparison with the sum of the siblings would let a key grow without end.
 func (p *plain) passesQuota(ctx context.Context, w Write) (bool, error) {
-	if mayReplace := p.lastWriteWins || w.HasContext || w.mayReadContext(); !mayReplace && w.IdempotencyKey == "" {
+	overwrites := func() bool { return p.lastWriteWins || w.HasContext }
+	if !overwrites() && !w.mayReadContext() && w.IdempotencyKey == "" {
 		return false, nil
 	}
 	w.id = w.newID()
@@ -58,16 +62,11 @@ func (p *plain) passesQuota(ctx context.Context, w Write) (bool, error) {
 	if err != nil {
 		return false, &ReadError{err}
 	}
-	if earlier, err := p.applyRead(&w, got); earlier != nil || err != nil {
+	if earlier, err := p.applyRead(&w, got); earlier != nil || err != nil { // it may give w a context
 		return earlier != nil, err
 	}
-	replaces, freed := false, 0
-	for _, s := range got.Object.Answer(p.now().UnixMilli(), p.lastWriteWins).Live {
-		if p.lastWriteWins || w.Context.Vector.Covers(s.Dot) {
-			replaces, freed = true, freed+len(s.Value)
-		}
-	}
-	return replaces && len(w.Value) <= freed, nil
+	asLarge := func(s vclock.Sibling) bool { return len(s.Value) >= len(w.Value) }
+	return overwrites() && slices.ContainsFunc(p.view(got.Object).Live, asLarge), nil
 }
 
 // passesQuota accepts a change that does not enlarge its key's value, and the retry of a change that was done.

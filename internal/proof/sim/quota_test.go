@@ -150,3 +150,20 @@ func TestAFullBucketTakesWritesThatEnlargeNoValue(t *testing.T) {
 		})
 	}
 }
+
+func TestAFullBucketTakesRacingUpdatesButNotTheirSum(t *testing.T) {
+	inWard(t, 3, func(w ward) {
+		m := w.members[0]
+		w.must(w.makeBucket("b", `{"max_size":1}`))
+		w.putOnce("/kv/b/k", "tea", "first")
+		time.Sleep(quotaDelay)
+		_, read, _ := w.sendWith(m, "GET", "/kv/b/k", "", http.Header{})
+		for _, value := range []string{"rum", "gin"} {
+			if status, _, body := w.sendWith(m, "PUT", "/kv/b/k", value, http.Header{"Dunlin-Context": read["Dunlin-Context"]}); status != 204 {
+				t.Errorf("%s: %d %s", value, status, body)
+			}
+		}
+		w.expect(m, "PUT /kv/b/k?replace=true", "rumgin", atOnce, 507, quotaProblem)
+		w.expect(m, "PUT /kv/b/k?replace=true", "ale", atOnce, 204, "")
+	})
+}
