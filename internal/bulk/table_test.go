@@ -83,7 +83,9 @@ func TestShortRowsThatAreNoRecords(t *testing.T) {
 	const wrong = "line 2: wrong number of fields…"
 	wantRead(t, keyValue, "value,key\n1\n", wrong)
 	wantRead(t, keyValue, "key,note,value\na,1\n", wrong)
-	for _, row := range []string{"7;plum;May", `"7,plum,May"`, "\"7\n8\"", "ID,ended", "(3 rows)", "# end", "```", "\x1a", "--- ---", "7;1,5;x"} {
+	for _, row := range []string{
+		"7;plum;May", `"7,plum,May"`, "\"7\n8\"", "ID,ended", "(3 rows)", "# end", "```", "\x1a", "--- ---", "7;1,5;x",
+	} {
 		wantRead(t, wholeRow, "id,name,ended\n"+row+"\n", wrong)
 	}
 	wantRead(t, wholeRow, "id,name\n\"#7\"\n", "note: line 2 has 1 of…", `#7={"id":"#7","name":""}`)
