@@ -53,7 +53,7 @@ func TestUpgradeToQuotasAndGoingBack(t *testing.T) {
 	replace(older, last)
 	answers(last, "GET", "/buckets/b", `"ttl":"1h0m0s"}`)
 	setEverywhere(t, f.nodes, "b", `{"ttl":"3h"}`)
-	answers(first, "PUT", "/kv/b/k0?replace=true", "problem:quota")
+	answers(first, "PUT", "/kv/b/k0", "problem:quota")
 	for i := range 10 {
 		expect(t, 204, "PUT", last.url(fmt.Sprint("/kv/b/more", i)), "v")
 	}
@@ -61,7 +61,7 @@ func TestUpgradeToQuotasAndGoingBack(t *testing.T) {
 	replace(binary, last)
 	for _, p := range f.nodes {
 		answers(p, "GET", usage, `"ttl":"3h0m0s","max_size":"1kB","usage":{"keys":50,`)
-		answers(p, "PUT", "/kv/b/k0?replace=true", "problem:quota")
+		answers(p, "PUT", "/kv/b/k0", "problem:quota")
 	}
 
 	// Without peers, each program has only the node's disk.
