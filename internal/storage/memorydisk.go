@@ -14,8 +14,8 @@ import (
 // ErrPowerCut is what everything that would change a MemoryDisk gets after PowerCut, from who had it open.
 var ErrPowerCut = errors.New("the power was cut")
 
-// MemoryDisk is a data directory in memory that outlives the stores that are opened in it, for simulations. The index is
-// the real one. A power cut loses what was committed and not synced: with Fsync what was being committed, with OS all
+// MemoryDisk is a data directory in memory that outlives the stores that are opened in it, for tests and simulations. The index is
+// the real one, but never compacts. A power cut loses what was committed and not synced: with Fsync what was being committed, with OS all
 // since the last Sync. All methods are safe for concurrent use.
 type MemoryDisk struct {
 	node    ring.NodeID
@@ -42,6 +42,9 @@ func NewMemoryDisk(node ring.NodeID, cluster string) *MemoryDisk {
 	_ = j.begin(1)     // which does not fail in memory
 	return &MemoryDisk{node: node, cluster: cluster, marker: marker{Node: node, Cluster: cluster}, state: map[string][]byte{}, journal: j}
 }
+
+// memorySpace is the default Options.Statfs of a MemoryDisk, which never gets full.
+func memorySpace(string) (free, total uint64, err error) { return 1 << 40, 1 << 40, nil }
 
 // Node is the id of the node whose disk it is.
 func (m *MemoryDisk) Node() ring.NodeID { return m.node }

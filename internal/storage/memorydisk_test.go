@@ -14,7 +14,6 @@ import (
 func openDisk(t *testing.T, m *MemoryDisk, o Options) (*Store, *Dir) {
 	t.Helper()
 	d := m.Open()
-	o.Statfs = func(string) (free, total uint64, err error) { return 1 << 40, 1 << 40, nil }
 	s, err := Open(d, o)
 	if err != nil {
 		t.Fatal(err)

@@ -47,7 +47,7 @@ const (
 
 // Options configure a Guard.
 type Options struct {
-	Path        string                                            // a path on the disk; empty: the guard admits everything
+	Path        string                                            // a path on the disk
 	MinFree     uint64                                            // bytes; 0: chosen by the size of the disk
 	ObjectBytes uint64                                            // size of the largest object
 	Statfs      func(path string) (free, total uint64, err error) // Space, except in tests
@@ -77,9 +77,6 @@ type Guard struct {
 // New measures the disk once. It returns ErrMinFree if the node could never store anything.
 func New(o Options) (*Guard, error) {
 	g := &Guard{opt: o, floor: Slack + 2*o.ObjectBytes, begin: time.Now()}
-	if o.Path == "" {
-		return g, nil
-	}
 	g.Measure()
 	if minFree, total := g.minFree.Load(), g.total.Load(); total > 0 && minFree >= total {
 		return nil, fmt.Errorf("%w: %d MiB must stay free for writes to be taken, but the disk of %s has %d MiB in all",
@@ -132,9 +129,6 @@ func RoomToOpen(path string, logs uint64, statfs func(string) (free, total uint6
 
 // Check returns ErrFull if the disk has reached the level. It is for writes that are too small to count.
 func (g *Guard) Check(level Level) error {
-	if g.opt.Path == "" {
-		return nil
-	}
 	g.refresh()
 	if g.Level() >= level {
 		return g.full(level)
@@ -144,7 +138,7 @@ func (g *Guard) Check(level Level) error {
 
 // Admit is Check for a write of n bytes. If it returns nil, the bytes count as used until Release.
 func (g *Guard) Admit(level Level, n int64) error {
-	if err := g.Check(level); err != nil || g.opt.Path == "" {
+	if err := g.Check(level); err != nil {
 		return err
 	}
 	g.inFlight.Add(n)
@@ -162,9 +156,6 @@ func (g *Guard) Admit(level Level, n int64) error {
 
 // Fits returns ErrFull if moving n bytes could reach a level. Unlike Admit, it counts nothing as used.
 func (g *Guard) Fits(level Level, n int64) error {
-	if g.opt.Path == "" {
-		return nil
-	}
 	g.Measure()
 	if free, need := g.Available(), int64(g.Mark(level))+n; free < need {
 		return tooFull(free, need)
@@ -177,7 +168,7 @@ func (g *Guard) Release(n int64) { g.inFlight.Add(-n) }
 
 // Wrote counts n bytes that have reached the disk, so that fast writers cause a measurement in time.
 func (g *Guard) Wrote(n int) {
-	if g.opt.Path != "" && g.written.Add(int64(n)) >= MeasureBytes {
+	if g.written.Add(int64(n)) >= MeasureBytes {
 		g.Measure()
 	}
 }
@@ -196,7 +187,7 @@ func (g *Guard) Available() int64 {
 
 // refresh measures if a measurement is due and none is running.
 func (g *Guard) refresh() {
-	if g.opt.Path != "" && int64(time.Since(g.begin)) >= g.next.Load() && g.mu.TryLock() {
+	if int64(time.Since(g.begin)) >= g.next.Load() && g.mu.TryLock() {
 		g.measureLocked()
 		g.mu.Unlock()
 	}
