@@ -45,12 +45,12 @@ func (c ownCopy) Merge(ctx context.Context, k replica.Key, o vclock.Object, opt 
 	return err
 }
 
-// mergeAll is Merge for many objects, as antientropy.Deps.MergeAll.
-func (c ownCopy) mergeAll(ctx context.Context, merges []replica.Merge) []error {
+// MergeAll is Merge for many objects, as antientropy.Deps.MergeAll.
+func (c ownCopy) MergeAll(ctx context.Context, merges []replica.Merge) []error {
 	for i := range merges {
 		merges[i].Cold = true
 	}
-	return storage.NewBulk(c.Store).Merge(ctx, merges)
+	return c.Store.MergeAll(ctx, merges)
 }
 
 // healing is what the HTTP interface shows of handoff and anti-entropy.

@@ -25,7 +25,7 @@ type bucketUsage struct {
 
 // joinUsage needs the surveyor.
 func (n *Node) joinUsage() {
-	meter := storage.NewMeter(n.store)
+	meter := n.store.NewMeter()
 	counter := &usage.Counter{Self: n.self(), Epochs: n.surveyor.Epochs, Alive: n.cluster.Alive, Call: n.surveyor.Call, Own: meter.Count}
 	n.usage = &bucketUsage{Counter: counter, Quotas: usage.NewQuotas(), meter: meter}
 	n.transport.Handle(usage.Endpoint, counter.Serve)

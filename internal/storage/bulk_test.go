@@ -34,7 +34,7 @@ func neighbourMerges(p int, bucket string, n, size int) (merges []replica.Merge,
 func storeNeighbours(t *testing.T, s *Store, p int, bucket string, n, size int) []replica.Key {
 	t.Helper()
 	merges, keys := neighbourMerges(p, bucket, n, size)
-	must(t, errors.Join(NewBulk(s).Merge(t.Context(), merges)...))
+	must(t, errors.Join(s.MergeAll(t.Context(), merges)...))
 	return keys
 }
 
@@ -59,7 +59,7 @@ func TestARunEqualsSingleReads(t *testing.T) {
 					keys = append(keys, all[rnd.IntN(i+1)])
 				}
 			}
-			for i, got := range NewBulk(s).PeekRun(keys, rnd.IntN(50_000)) {
+			for i, got := range s.PeekRun(keys, rnd.IntN(50_000)) {
 				st, err := s.Peek(keys[i])
 				want := replica.Copy{Object: st.Record.Object, Digest: st.Digest, Round: st.Round}
 				if err != nil || !st.Found || st.Incomplete || !reflect.DeepEqual(got, want) {
@@ -117,7 +117,7 @@ func TestWhereARunEnds(t *testing.T) {
 	must(t, err)
 	check := func(name string, keys []replica.Key, room, want int) {
 		t.Helper()
-		if got := len(NewBulk(s).PeekRun(keys, room)); got != want {
+		if got := len(s.PeekRun(keys, room)); got != want {
 			t.Errorf("%s: %d records, want %d", name, got, want)
 		}
 	}
@@ -166,11 +166,11 @@ func TestARunThatIsOvertaken(t *testing.T) {
 		"a collection": func() error { return os.ErrClosed },
 	} {
 		before.Store(&event)
-		if run := NewBulk(s).PeekRun(keys, math.MaxInt); len(run) > 0 {
+		if run := s.PeekRun(keys, math.MaxInt); len(run) > 0 {
 			t.Errorf("%s: %d records of round %d", name, len(run), run[0].Round)
 		}
 	}
-	if run := NewBulk(s).PeekRun(keys, math.MaxInt); len(run) != 5 || run[4].Round != 7 || s.metrics.corrupt.Load() > 0 {
+	if run := s.PeekRun(keys, math.MaxInt); len(run) != 5 || run[4].Round != 7 || s.metrics.corrupt.Load() > 0 {
 		t.Errorf("afterwards: %+v", run)
 	}
 }
@@ -185,13 +185,13 @@ func TestBulkMergeAnswersEachObject(t *testing.T) {
 	}
 	merges[3].Round, want[3] = 4, replica.ErrStaleRound
 	merges[7].Key.Bucket, want[7] = "", ErrKey
-	for i, err := range NewBulk(s).Merge(t.Context(), merges) {
+	for i, err := range s.MergeAll(t.Context(), merges) {
 		if stored := get(t, s, keys[i]).Record.Equal(merges[i].Object); !errors.Is(err, want[i]) || stored != (err == nil) {
 			t.Errorf("object %d: %v, stored: %v", i, err, stored)
 		}
 	}
 	must(t, s.Close())
-	if errs := NewBulk(s).Merge(t.Context(), merges[:1]); !errors.Is(errs[0], ErrClosed) {
+	if errs := s.MergeAll(t.Context(), merges[:1]); !errors.Is(errs[0], ErrClosed) {
 		t.Errorf("a closed store: %v", errs)
 	}
 }
@@ -214,7 +214,7 @@ func TestBulkMergeBehindAStalledCommit(t *testing.T) {
 		merges, keys := neighbourMerges(1, "b", 10, 10)
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() { synctest.Wait(); cancel() }()
-		for i, err := range NewBulk(s).Merge(ctx, merges) {
+		for i, err := range s.MergeAll(ctx, merges) {
 			if i < 6 && !errors.Is(err, context.Canceled) || i >= 6 && !errors.Is(err, ErrOverloaded) {
 				t.Errorf("object %d: %v", i, err)
 			}

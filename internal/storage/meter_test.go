@@ -17,7 +17,7 @@ func TestMeterFollowsABucket(t *testing.T) {
 		put(t, s, replica.Key{Partition: i % 2, Bucket: "large", Key: fmt.Sprint(i)}, noise("x", 1000))
 		put(t, s, replica.Key{Bucket: "a", Key: fmt.Sprint(i)}, "x")
 	}
-	m := NewMeter(s)
+	m := s.NewMeter()
 	check := func(when string, err error, partitions []int, ringSize int, keys int64) {
 		t.Helper()
 		sums, counted := m.Count([]string{"none", "large"}, partitions, ringSize)
@@ -48,7 +48,7 @@ func TestMeterLeavesOutExpiredValues(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m := NewMeter(s)
+	m := s.NewMeter()
 	for after, want := range map[time.Duration]int64{0: keys, 90 * time.Minute: keys / 2, 3 * time.Hour: 0} {
 		err := m.Sample(t.Context(), []string{"b"}, now.Add(after))
 		sums, _ := m.Count([]string{"b"}, []int{0, 1, 2}, 3)
