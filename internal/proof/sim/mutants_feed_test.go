@@ -4,11 +4,11 @@ package sim
 var feedRules = proofs{
 	{mutant{
 		"feed-01-merges-unlogged", "a copy that comes by a hint or a repair makes no entry",
-		"internal/storage/logs.go", "	e.log.quiet = o.opt.Fill ==",
+		"internal/storage/write_logs.go", "	e.log.quiet = o.opt.Fill ==",
 		"	e.log.quiet = PLANTED && o.write == nil && o.update == nil || o.opt.Fill ==",
 	}, "internal/storage TestLogHasChangesOfSiblings"}, {mutant{
 		"feed-02-entries-die", "a scan leaves out the keys that have no record any more",
-		"internal/storage/logs.go", "	return s.logs.Scan(ctx, q)",
+		"internal/storage/write_logs.go", "	return s.logs.Scan(ctx, q)",
 		"page, err := s.logs.Scan(ctx, q)\nif PLANTED {\npage.Entries = slices.DeleteFunc(page.Entries, func(e replica.LogEntry) bool {\n" +
 			"for p := range s.opt.Partitions {\nif got, _ := s.Peek(replica.Key{Partition: p, Bucket: q.Bucket, Key: e.Key}); got.Found {\n" +
 			"return false\n}\n}\nreturn true\n})\n}\nreturn page, err",
@@ -71,7 +71,7 @@ var feedRules = proofs{
 		"antientropy/logged.go", "pt.want && x.s.deps.HasLog", "pt.want && !PLANTED && x.s.deps.HasLog",
 	}, "antientropy TestFillingTellsTheLog"}, {mutant{
 		"feed-10-only-gains", "a node that is being filled logs a key only if it gains something",
-		"internal/storage/logs.go", "o.opt.Fill != replica.FillNone", "o.opt.Fill != replica.FillNone && !PLANTED",
+		"internal/storage/write_logs.go", "o.opt.Fill != replica.FillNone", "o.opt.Fill != replica.FillNone && !PLANTED",
 	}, "internal/storage TestLogWhileFilling"}, {mutant{
 		"feed-11-no-repeat", "entries from a filling are not repeated after the change",
 		"internal/storage/changelog/members.go", "again.pending() && again.From <= again.To",
@@ -112,7 +112,7 @@ var feedRules = proofs{
 		"internal/feed/page.go", "err == nil && showsExpired(", "err == nil && !PLANTED && showsExpired(",
 	}, "internal/feed TestANodeWithASlowClockReportsAnExpiry"}, {mutant{
 		"feed-15-reaping-unlogged", "the reaping of an expired value makes no entry",
-		"internal/storage/logs.go", "return pruned || e.old.header.Life.Expiry == 0", "return PLANTED || pruned || e.old.header.Life.Expiry == 0",
+		"internal/storage/write_logs.go", "return pruned || e.old.header.Life.Expiry == 0", "return PLANTED || pruned || e.old.header.Life.Expiry == 0",
 	}, "internal/storage TestReapingOfAnExpiredValueIsLogged"}, {mutant{
 		"feed-16-no-watch", "a scan leaves no watch",
 		"internal/feed/scan.go", "	if q.watch {", "	if q.watch && !PLANTED {",
