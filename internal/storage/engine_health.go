@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"sync"
 	"syscall"
 	"time"
@@ -88,13 +89,41 @@ func (s *engine) Probe() {
 	}))
 }
 
-// probe writes zeros to the block after the last frame. A segment may end with any number of zeros. The probe touches no block that
-// has a frame, and with Fsync all frames are synced before, so a failure takes nothing away.
-func (j *journal) probe() error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if _, err := j.at.file.WriteAt(zeros[:sectors], (j.at.end.Load()+sectors-1)&^(sectors-1)); err != nil || !j.syncs {
-		return err
+// Healthy returns nil, or why the store refuses writes until it is opened anew; the error wraps ErrUnhealthy.
+func (s *engine) Healthy() error {
+	if err := s.unhealthy.Load(); err != nil {
+		return *err
 	}
-	return j.sync(j.at.file)
+	return nil
+}
+
+// refuse has the store take no more writes. The first reason stays.
+func (s *engine) refuse(err error) {
+	reason := fmt.Errorf("%w: %w; repair the disk and restart the node", ErrUnhealthy, err)
+	s.unhealthy.CompareAndSwap(nil, &reason)
+}
+
+// indexFailed is told by the index that the disk failed it. The journal has all that the index lacks.
+func (s *engine) indexFailed(err error) {
+	s.log.Error("the index cannot write to the disk, so the node refuses writes; repair the disk, and restart the node",
+		"op", "index", "err", err)
+	s.broken.Store(true)
+	s.refuse(fmt.Errorf("the index: %w", err))
+}
+
+// indexDamaged is told by the index that a table was damaged at the start. The index refuses all reads from then on.
+func (s *engine) indexDamaged(err error) {
+	s.refuse(fmt.Errorf("the index: %w", err))
+	s.opt.Damaged(damaged(s.dir.path, err))
+}
+
+// Short reports whether the disk refuses clients' values, or is close to that.
+func (s *engine) Short() bool { return s.guard.Short() }
+
+// DataBytes returns how many bytes the data takes on the disk: badger's tables, its memtables once they are written, and what of the
+// journal is still needed. In memory neither memtables nor journal take any.
+func (s *engine) DataBytes() (lsm, journal uint64) {
+	u := s.index.Usage()
+	_, live := s.journal.size()
+	return u.Tables + u.Logs, uint64(live)
 }

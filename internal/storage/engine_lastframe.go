@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -82,8 +81,6 @@ func isCutShort(b []byte, offset int64, salt uint64) bool {
 	}
 	return size > len(b) && string(b[:4]) == frameMagic
 }
-
-func isZeros(b []byte) bool { return len(bytes.TrimLeft(b, "\x00")) == 0 }
 
 // hasWrongLength reports whether b begins with a frame that is whole but for the length in its header.
 func hasWrongLength(b []byte, salt uint64) bool {

@@ -11,31 +11,11 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/storage/names"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/vclock"
 )
-
-// positionKey is where the index has up to where in the journal it knows everything, or a little less. Commits move it on; so after a
-// crash, the tables tell what to begin with.
-var positionKey = []byte{spacePosition}
-
-const positionSize = 4 + 8 + 8
-
-func encodePosition(p position) []byte {
-	b := binary.BigEndian.AppendUint32(make([]byte, 0, positionSize), p.segment)
-	b = binary.BigEndian.AppendUint64(b, uint64(p.offset))
-	return binary.BigEndian.AppendUint64(b, p.next)
-}
-
-// setPosition saves a position in the index, and its copy for the names.
-func setPosition(set func(key, value []byte) error, p position) error {
-	b := encodePosition(p)
-	if err := set(namedPositionKey, b); err != nil {
-		return err
-	}
-	return set(positionKey, b)
-}
 
 // readPosition returns the saved position, and the version of the commit that set it: all changes up to this version are from frames
 // before it.
@@ -369,4 +349,37 @@ func (r *replay) apply(frame []byte, after position) error {
 		return err
 	}
 	return setPosition(r.to.Set, after)
+}
+
+// set and delete give the index a change of a frame. If its key is a record's, they change the name, too. The index may commit between the
+// two, so the name comes first and goes last.
+func (r *replay) set(key, value []byte) error {
+	if key[0] == spaceObject {
+		if err := names.Set(r.to, key); err != nil {
+			return err
+		}
+	}
+	return r.to.Set(key, value)
+}
+
+func (r *replay) delete(key []byte) error {
+	if err := r.to.Delete(key); err != nil || key[0] != spaceObject {
+		return err
+	}
+	return names.Delete(r.to, key)
+}
+
+// noticeEarlierReplay durably distrusts the names if an earlier release has saved the position. Its replay derives no names, and it may
+// have ended before it rewrote dunlin.json.
+func (d *Dir) noticeEarlierReplay(x *index.Index, saved position) error {
+	txn := x.Snapshot()
+	defer txn.Discard()
+	e, _, err := txn.Get(namedPositionKey)
+	if err != nil || bytes.Equal(e.Value, encodePosition(saved)) {
+		return err
+	}
+	if err := d.noticeInheritance(); err != nil || saved.next == 0 {
+		return err
+	}
+	return d.vouchForNames(0)
 }

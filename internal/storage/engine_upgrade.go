@@ -129,12 +129,3 @@ func (s *engine) checkUpgraded() (err error) {
 	}
 	return s.dir.mark(func(m *marker) { m.Upgraded = true })
 }
-
-// checkJournal refuses a directory whose journal is lost.
-func (d *Dir) checkJournal() error {
-	if _, err := os.Stat(d.journal()); err != nil && d.marker.Format > 1 {
-		return fmt.Errorf("%w: %s has lost %s/ (%w), where its latest writes and the values are; %s",
-			ErrDamaged, d.path, journalName, err, putBack)
-	}
-	return nil
-}

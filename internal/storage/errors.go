@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 	"github.com/dunlindb/dunlin/internal/storage/record"
@@ -52,3 +53,11 @@ var (
 	// ErrDamaged: something that must be in the directory is missing or cannot be read.
 	ErrDamaged = errors.New("data directory is damaged")
 )
+
+// readError wraps a failure of the index in ErrRead. The error of a corrupt record stays as it is.
+func readError(err error) error {
+	if errors.Is(err, ErrCorrupt) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", ErrRead, err)
+}

@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 )
+
+// garbageCollector is the job that frees the space of replaced records. Its state is journal.collector, because checkpoints use that
+// state, too.
+type garbageCollector struct{ *writer }
 
 // A replaced record stays in the journal as garbage until the collector takes its segment. The collector asks each live record's shard to
 // write it again, at the end of the journal, and then deletes the segment. It takes the segments with the smallest live share first. It
@@ -19,11 +22,6 @@ const (
 	// divided by garbageShare.
 	minGarbage   = 512 << 20
 	garbageShare = 32
-	// When a crash would need a replay of flushAfter bytes, the collector makes the index write its memtable.
-	flushAfter = 256 << 20
-	// restForTables is the default of collector.restFor. The reaper waits at most tablesWait for a running collection.
-	restForTables = 100
-	tablesWait    = 2 * time.Second
 	// moveAtOnce is how many records the collector moves concurrently.
 	moveAtOnce = 32
 	// The collector takes a segment whose live share is at most maxLive, maxLiveUrgent when the disk needs room, and maxLiveStuck when
@@ -36,22 +34,6 @@ const (
 	minReclaim   = 16 << 20
 	reclaimShare = 10
 )
-
-// collector is the state of the journal's garbage collection.
-type collector struct {
-	busy chan struct{} // a semaphore that guards the other fields
-	// needed is the first segment that a start after a crash would replay.
-	needed uint32
-	// The next four fields are a checkpoint. Once the index has written all memtables up to the number memtable to tables, needed advances
-	// to checkpoint.
-	memtable   int
-	checkpoint uint32
-	version    uint64   // the index's version at the checkpoint
-	saved      position // all frames before it are in those memtables, or in tables
-	// Until rest, no table is written just for the reaper. That pause is restFor times as long as the last such write took.
-	rest    time.Time
-	restFor int
-}
 
 // collect keeps the journal small until the store stops.
 func (s *garbageCollector) collect() {
@@ -135,162 +117,6 @@ func (s *garbageCollector) collectTo(ctx context.Context, limit int64, share flo
 	}
 }
 
-// sparsest returns the segment below before that has the smallest live share, if that is at most share. Otherwise it returns nil.
-func (j *journal) sparsest(before uint32, share float64) (found *segment) {
-	for _, g := range *j.segments.Load() {
-		size := g.end.Load()
-		if collectable := g.id < before && !g.damaged.Load(); collectable && float64(g.live.Load()) <= share*float64(size) {
-			found, share = g, float64(g.live.Load())/float64(max(size, 1))
-		}
-	}
-	return found
-}
-
-// advance updates the first segment that a replay needs. If the needed segments are large, or hold too much garbage, it makes the index
-// write its memtable.
-func (s *engine) advance(ctx context.Context, limit int64, latest bool) error {
-	c := &s.journal.collector
-	if behind, _ := s.journal.since(c.needed); behind <= s.journal.limit.Load() && !latest {
-		return nil
-	}
-	if err := s.checkpoint(false); err != nil {
-		return err
-	}
-	behind, garbage := s.journal.since(c.needed)
-	if latest && s.guard.Short() { // the older garbage that the limit allows for may be spread too thinly to collect
-		limit = min(limit, minReclaim)
-	}
-	longReplay := behind > flushAfter
-	worthFreeing := garbage > limit && (latest || behind >= 2*segmentSize)
-	if !longReplay && !worthFreeing {
-		return nil
-	}
-	if latest {
-		if err := s.roomToFlush(); err != nil { // or each try would leave one more segment
-			return err
-		}
-		// An empty commit saves a position in the new segment, so that no replay needs the previous one.
-		if err := errors.Join(s.journal.end(), s.update(func(*update) error { return nil })); err != nil {
-			return err
-		}
-	}
-	if err := s.checkpoint(true); err != nil {
-		return err
-	}
-	if err := s.flush(ctx); err != nil {
-		return err
-	}
-	return s.checkpoint(false)
-}
-
-// writeTables makes the index write all commits to tables, unless it did so recently. It reports whether the tables have gained changes.
-func (s *engine) writeTables(ctx context.Context) bool {
-	if !s.join() {
-		return false
-	}
-	defer s.wg.Done()
-	c := &s.journal.collector
-	select {
-	case c.busy <- struct{}{}:
-	case <-time.After(tablesWait):
-		return false // the reaper asks again later
-	case <-ctx.Done():
-		return false
-	case <-s.stop:
-		return false
-	}
-	defer func() { <-c.busy }()
-	begin, before := time.Now(), s.inTables.Load()
-	err := s.checkpoint(false)
-	if err == nil && !begin.Before(c.rest) {
-		if err = s.writeMemtable(ctx); err != nil && ctx.Err() == nil && !s.stopping() {
-			s.log.Warn("the index cannot write a table, so tombstones are not reaped; check the disk and its free space",
-				"op", "reap", "err", err)
-		}
-		c.rest = time.Now().Add(time.Duration(c.restFor) * time.Since(begin))
-	}
-	return s.inTables.Load() > before
-}
-
-// writeMemtable makes the index write its memtable, together with a position in the journal that follows all its changes.
-func (s *engine) writeMemtable(ctx context.Context) error {
-	s.journal.mu.Lock()
-	s.journal.saved = position{} // so the next commit saves the position
-	s.journal.mu.Unlock()
-	if err := s.update(func(*update) error { return nil }); err != nil {
-		return err
-	}
-	if err := s.checkpoint(true); err != nil {
-		return err
-	}
-	if err := s.flush(ctx); err != nil {
-		return err
-	}
-	return s.checkpoint(false)
-}
-
-// since returns the bytes of the segments from id on, and the garbage among them.
-func (j *journal) since(id uint32) (all, garbage int64) {
-	for _, g := range *j.segments.Load() {
-		if g.id >= id {
-			all += g.end.Load()
-			garbage += g.end.Load() - max(0, g.live.Load())
-		}
-	}
-	return all, garbage
-}
-
-// checkpoint completes the last checkpoint if the index has written its memtables to tables. It then begins the next one. With anew, it
-// begins one in any case.
-func (s *engine) checkpoint(anew bool) error {
-	c := &s.journal.collector
-	s.journal.mu.Lock() // no commit is under way
-	first, last, err := index.Memtables(s.dir.data())
-	at := s.journal.saved.segment
-	saved, version, err2 := s.readPosition()
-	s.journal.mu.Unlock()
-	if err := errors.Join(err, err2); err != nil {
-		return err
-	}
-	if first > c.memtable {
-		if err := syncPath(s.dir.data()); err != nil { // the tables' names must be durable first
-			return err
-		}
-		if err := s.dir.tablesHave(c.saved); err != nil {
-			return err
-		}
-		c.needed, anew = c.checkpoint, true
-		s.inTables.Store(max(s.inTables.Load(), c.version))
-	}
-	if anew {
-		c.memtable, c.checkpoint, c.version, c.saved = last, at, version, saved
-	}
-	return nil
-}
-
-// flush makes the index write its memtable to a table, without a commit to the journal. It fails with ErrFull if the disk has no room for
-// the table, because the index would end the process.
-func (s *engine) flush(ctx context.Context) error {
-	if err := s.roomToFlush(); err != nil {
-		return err
-	}
-	interrupted := func() error {
-		if s.stopping() {
-			return ErrClosed
-		}
-		return s.Healthy()
-	}
-	err := s.index.Flush(ctx, interrupted)
-	if err != nil && errors.Join(ctx.Err(), interrupted()) == nil {
-		return fmt.Errorf("%w: %w", ErrCommit, err)
-	}
-	return err
-}
-
-func (s *engine) roomToFlush() error {
-	return diskguard.RoomToOpen(s.dir.data(), s.index.FlushRoom(), s.opt.Statfs)
-}
-
 // Reclaim frees the disk space of dropped partitions, and other garbage of the journal, if there is much. Reads and writes continue
 // meanwhile. It returns soon after the context ends or Close is called, and keeps what it has done. Errors: ErrCommit, ErrUnhealthy,
 // ErrClosed, ErrFull, ErrRead and the context's.
@@ -311,4 +137,64 @@ func (s *garbageCollector) Reclaim(ctx context.Context) error {
 	}
 	all, _ := s.journal.since(0)
 	return s.collectTo(ctx, max(minReclaim, all/reclaimShare), maxLiveUrgent, true)
+}
+
+// These constants apply while the disk is short of room.
+const (
+	// The index is compacted when its upper levels have this share of its bytes. With less, a compaction would rewrite much and free little.
+	compactShare = 64
+	// compactFor bounds one compaction, because steady writes could keep it going.
+	compactFor = time.Minute
+	// While deletes pass, the store rests restForRoom times as long as it has worked for room, and at most longestRest.
+	restForRoom = 4
+	longestRest = 10 * time.Second
+)
+
+// makeRoom frees what ordinary collection and compaction leave, whenever the disk is short or the logs of changes are at their limit.
+// It returns when the store stops.
+func (s *garbageCollector) makeRoom() {
+	ctx, cancel := context.WithCancel(context.Background())
+	s.wg.Go(func() { <-s.stop; cancel() })
+	select {
+	case <-s.forest.built:
+	case <-s.stop:
+	}
+	var rested time.Time
+	for failed := false; ; {
+		select {
+		case <-s.stop:
+			return
+		case <-time.After(collectEvery):
+		}
+		logsAtLimit := s.logs.Stats().Bytes > s.logRoom()/8*7 // trimming keeps them just below it, and only a compaction frees their room
+		if !s.guard.Short() && !logsAtLimit || s.Healthy() != nil {
+			continue
+		}
+		s.logs.CheckRoom()
+		begin := time.Now()
+		if begin.Before(rested) && s.guard.Level() < diskguard.NoDelete {
+			continue
+		}
+		err := s.squeeze(ctx)
+		if err != nil && !failed && ctx.Err() == nil {
+			s.log.Warn("cannot free the room of deleted keys; check the disk, and make room on it", "op", "compact", "err", err)
+		}
+		failed, rested = err != nil, time.Now().Add(min(restForRoom*time.Since(begin), longestRest))
+	}
+}
+
+// squeeze collects the latest segments of the journal, and compacts the index. Each may make the room that the other lacks.
+func (s *garbageCollector) squeeze(ctx context.Context) error {
+	defer s.guard.Measure()
+	collected := s.collectTo(ctx, s.allowedGarbage(), s.allowedLive(), true)
+	u := s.index.Usage()
+	if u.Upper == 0 || u.Upper < u.Tables/compactShare && s.guard.Level() < diskguard.NoDelete {
+		return collected
+	}
+	limited, cancel := context.WithTimeout(ctx, compactFor)
+	defer cancel()
+	if err := s.index.Compact(limited); limited.Err() == nil {
+		return errors.Join(collected, err)
+	}
+	return collected
 }

@@ -224,20 +224,3 @@ func (m *mover) isAt(key []byte, at record.Location) (here bool, err error) {
 	x, ok := extentOf(key, e.Value) // a damaged record refers to nothing
 	return found && ok && x.Location == at, nil
 }
-
-// move has the record written again, if it is where the op says.
-func (b *batch) move(o *op, e *entry) {
-	if e.dirty || e.old.at != o.at && (e.err == nil || e.corrupt) {
-		return // it is another by now
-	}
-	if e.corrupt && e.err == nil { // a write of this batch was to replace the hint, and was refused
-		o.err = record.Corrupt("a hint")
-		return
-	}
-	if e.err == nil {
-		b.rewrite(e)
-	}
-	if o.err = e.err; e.dirty {
-		b.sh.s.metrics.moved.Add(float64(e.old.header.Stored()))
-	}
-}

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
-	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -60,44 +58,4 @@ func (s *hintStore) ClearDropped(ctx context.Context, target ring.NodeID, ranges
 		}
 	}
 	return nil
-}
-
-// change commits a few entries beside the shards' keys, and has them on the disk whatever the durability is.
-func (s *engine) change(ctx context.Context, fn func(*update) error) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	if err := s.Healthy(); err != nil {
-		return err
-	}
-	if err := s.guard.Check(diskguard.NoUpkeep); err != nil {
-		return err
-	}
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if s.closed {
-		return ErrClosed
-	}
-	err := s.update(fn)
-	if errors.Is(err, index.ErrTooBig) {
-		return fmt.Errorf("%w: more than one transaction takes", ErrTooLarge)
-	}
-	if err == nil {
-		err = s.syncDisk()
-	}
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrCommit, err)
-	}
-	return nil
-}
-
-// syncDisk has all that was committed before it on the disk, where commits do not see to that.
-func (s *engine) syncDisk() error {
-	if s.opt.Durability == Fsync {
-		return nil
-	}
-	if s.dir.disk != nil {
-		return s.dir.syncData()
-	}
-	return s.journal.syncAll()
 }

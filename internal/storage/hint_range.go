@@ -46,24 +46,6 @@ func (s *hintStore) liveHintTargets(ctx context.Context, r replica.KeyRange, lim
 	return targets, nil
 }
 
-// slicesOf returns, for each target, the slices in which it has hints of a bucket.
-func (t *hintTable) slicesOf(bucket string) map[ring.NodeID][]int {
-	if t.held.Load() == 0 {
-		return nil
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	held := make(map[ring.NodeID][]int)
-	for target, c := range t.targets {
-		for part := range c.parts {
-			if part.bucket == bucket {
-				held[target] = append(held[target], part.slice)
-			}
-		}
-	}
-	return held
-}
-
 // hintScan reads the headers of the hints in a range.
 type hintScan struct {
 	replica.KeyRange

@@ -237,3 +237,5 @@ func (f *frames) search(offset int64) (int64, error) {
 func (f *frames) mayFollow(number uint64, offset int64) bool {
 	return number >= f.next && (f.gap || number-f.next <= uint64(offset-f.offset)/frameHeader)
 }
+
+func isZeros(b []byte) bool { return len(bytes.TrimLeft(b, "\x00")) == 0 }

@@ -23,3 +23,12 @@ func readNow(f *os.File, b []byte, offset int64) error {
 	}
 	return nil
 }
+
+// fdatasync syncs what is in a file, and of what is known about it only what reading needs.
+func fdatasync(f *os.File) error {
+	for {
+		if err := unix.Fdatasync(int(f.Fd())); !errors.Is(err, unix.EINTR) {
+			return os.NewSyscallError("fdatasync", err)
+		}
+	}
+}

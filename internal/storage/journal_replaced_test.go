@@ -6,8 +6,9 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/replica"
 
-	"github.com/dunlindb/dunlin/vclock"
 	"pgregory.net/rapid"
+
+	"github.com/dunlindb/dunlin/vclock"
 
 	"github.com/dunlindb/dunlin/internal/proof/property"
 )

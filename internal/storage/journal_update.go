@@ -9,7 +9,9 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/storage/changelog"
+	"github.com/dunlindb/dunlin/internal/storage/names"
 	"github.com/dunlindb/dunlin/internal/storage/record"
+	"github.com/dunlindb/dunlin/vclock"
 )
 
 // update is a change of the index, and the frame of the journal that tells it. It is to be discarded.
@@ -149,4 +151,43 @@ func (j *journal) object(r record.Reference, h record.Header, read readFunc) ([]
 		return nil, record.Corrupt("the checksum of its value does not match")
 	}
 	return h.Unpack(b)
+}
+
+// setName and deleteName change names together with their records. A frame omits these names, and a replay derives them.
+
+// setName and deleteName change the name of a record in the index alone. In a frame, names would count as garbage, and the store would
+// collect segments whose records are all needed.
+func (u *update) setName(object []byte) error { return names.Set(&u.Txn, object) }
+
+func (u *update) deleteName(object []byte) error { return names.Delete(&u.Txn, object) }
+
+// extent is a payload in the journal.
+type extent struct {
+	record.Location
+	size int
+}
+
+// recordExtent is the payload of a record in the journal.
+type recordExtent struct {
+	extent
+	footprint int
+}
+
+// extentOf tells what the journal has of a record or a hint, if anything, by the index's value.
+func extentOf(key, value []byte) (x recordExtent, ok bool) {
+	h, payload, err := record.Decode(key, value)
+	if err != nil || !h.Journaled {
+		return recordExtent{}, false
+	}
+	ref, err := record.DecodeReference(payload)
+	return recordExtent{extent{ref.Location, h.Stored()}, footprint(key, h)}, err == nil
+}
+
+const entryOverhead = 64 // the index's own, and more
+
+const opOverhead = 512
+
+// weigh is at least the length of the encoded object.
+func weigh(o vclock.Object) int {
+	return o.Bytes() + 32 + 96*len(o.Siblings) + 48*(len(o.Context)+len(o.Retired))
 }

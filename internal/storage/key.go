@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/names"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/ring"
@@ -33,7 +32,7 @@ const (
 //	n                                                      the buckets that have partitions of their own
 //	j                                                      what of the journal the index knows
 //	j | l                                                  the same, as last saved by a release that has names
-//	c, i                                                   only in format 1: see upgrade.go
+//	c, i                                                   only in format 1: see engine_upgrade.go
 //	e, f                                                   the logs of changes: see package changelog
 //	z, and the byte 0                                      nothing: package index uses them
 //
@@ -55,20 +54,6 @@ const (
 	spacePosition = 'j'
 )
 
-func (g *groups) checkKey(k replica.Key) error {
-	if k.Key == "" || len(k.Key) > MaxKey {
-		return fmt.Errorf("%w: key of %d bytes, want 1 to %d", ErrKey, len(k.Key), MaxKey)
-	}
-	return g.checkRange(k.Partition, k.Bucket)
-}
-
-func (g *groups) checkRange(partition int, bucket string) error {
-	if err := checkBucket(bucket); err != nil {
-		return err
-	}
-	return g.check(partition)
-}
-
 func checkBucket(bucket string) error {
 	if bucket == "" || len(bucket) > MaxBucket || strings.IndexByte(bucket, 0) >= 0 {
 		return fmt.Errorf("%w: bucket %q, want 1 to %d bytes and none 0", ErrKey, bucket, MaxBucket)
@@ -86,9 +71,7 @@ func partitionOf(key []byte) int {
 	return int(binary.BigEndian.Uint16(key[1:]))
 }
 
-func (g *groups) check(p int) error {
-	if most := max(ring.MaxPartitions, g.q*(1+len(g.names))) - 1; p < 0 || p > most {
-		return fmt.Errorf("%w: partition %d, want 0 to %d", ErrKey, p, most)
-	}
-	return nil
+// partitionKey is the key of a slice in keyspaces that have one for each, and what its keys begin with in others.
+func partitionKey(space byte, slice int) []byte {
+	return binary.BigEndian.AppendUint16([]byte{space}, uint16(slice))
 }

@@ -8,14 +8,14 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
-	"github.com/dunlindb/dunlin/internal/storage/record"
 )
+
+// ownership is the job that drops partitions, and gives buckets partitions of their own.
+type ownership struct{ *recounter }
 
 // A partition that this node no longer holds is dropped: its records with their own actors, marks, sums and list of
 // keys under removal. The reap round stays, since it only grows, and so do hints, which are for others.
@@ -34,60 +34,6 @@ const (
 	dropTurn  = 16
 	dropAgain = 10 * time.Second
 )
-
-var droppingValue = []byte{1}
-
-// dropTable is the partitions that are being dropped.
-type dropTable struct {
-	busy  chan struct{} // holds one while somebody drops
-	begun chan struct{} // holds one when there is something to finish in the background
-	count atomic.Int64
-
-	mu    sync.RWMutex
-	parts map[int]bool // true: the disk says so too
-
-	resumed bool // there were some when the store was opened
-}
-
-func (t *dropTable) has(p int) bool {
-	if t.count.Load() == 0 {
-		return false
-	}
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	_, ok := t.parts[p]
-	return ok
-}
-
-func (t *dropTable) list() []int {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return slices.Sorted(maps.Keys(t.parts))
-}
-
-func (t *dropTable) noted(p int) bool {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return t.parts[p]
-}
-
-func (t *dropTable) set(noted bool, ps ...int) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, p := range ps {
-		t.parts[p] = noted
-	}
-	t.count.Store(int64(len(t.parts)))
-}
-
-func (t *dropTable) remove(p int) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	delete(t.parts, p)
-	t.count.Store(int64(len(t.parts)))
-}
-
-func dropping(p int) error { return fmt.Errorf("%w: partition %d", ErrDropping, p) }
 
 // Drop removes partitions from the store, durably: records, tombstones and own actors, marks, sums, and what was under
 // removal. Their reap rounds stay, and hints for other nodes. While a partition is being dropped, reads and writes of it
@@ -437,12 +383,6 @@ func (d *deletion) finish(ctx context.Context) error {
 	return nil
 }
 
-// extent is a payload in the journal.
-type extent struct {
-	record.Location
-	size int
-}
-
 // keysFrom lists keys of a partition, from one on, as many as one transaction deletes, and their footprints in the journal.
 func (s *ownership) keysFrom(space byte, p int, from []byte) (keys [][]byte, journaled []extent, err error) {
 	defer s.recoverRead(&err)
@@ -470,22 +410,6 @@ func (s *ownership) keysFrom(space byte, p int, from []byte) (keys [][]byte, jou
 		it.Next()
 	}
 	return keys, journaled, nil
-}
-
-// recordExtent is the payload of a record in the journal.
-type recordExtent struct {
-	extent
-	footprint int
-}
-
-// extentOf tells what the journal has of a record or a hint, if anything, by the index's value.
-func extentOf(key, value []byte) (x recordExtent, ok bool) {
-	h, payload, err := record.Decode(key, value)
-	if err != nil || !h.Journaled {
-		return recordExtent{}, false
-	}
-	ref, err := record.DecodeReference(payload)
-	return recordExtent{extent{ref.Location, h.Stored()}, footprint(key, h)}, err == nil
 }
 
 // clearSums makes a partition's tree that of no records. Nothing writes to it: it is being dropped.
@@ -568,19 +492,6 @@ func (s *ownership) Leftovers() ([]int, error) {
 		found[p] = struct{}{}
 	}
 	return slices.Sorted(maps.Keys(found)), nil
-}
-
-// loadDrops reads what was being dropped when the last run ended.
-func (s *partitionState) loadDrops() error {
-	s.drops.busy, s.drops.begun, s.drops.parts = make(chan struct{}, 1), make(chan struct{}, 1), make(map[int]bool)
-	err := s.each(spaceDropping, func(key, _ []byte) error {
-		if p, ok := s.groups().readNumber(key[1:]); ok {
-			s.drops.set(true, p)
-		}
-		return nil
-	})
-	s.drops.resumed = len(s.drops.parts) > 0
-	return err
 }
 
 // ResumedDrop reports whether the last run ended while it dropped partitions, which this one finishes in the background.

@@ -205,10 +205,6 @@ func (s *partitionState) markWriter(ctx context.Context, fn func() error) error 
 	return fn()
 }
 
-// MayHaveLost reports whether the run before this one may have lost what it acknowledged. Then all partitions were
-// marked damaged when the store opened.
-func (s *engine) MayHaveLost() bool { return s.lost }
-
 // loadMarks reads the marks when the store opens. One that cannot be read is taken for the worst.
 func (s *partitionState) loadMarks() error {
 	s.marks.parts, s.marks.writer = make(map[int]markState), make(chan struct{}, 1)

@@ -3,15 +3,17 @@ package storage
 import (
 	"encoding/binary"
 	"math/bits"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"unique"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-	"github.com/dunlindb/dunlin/internal/storage/agenda"
-
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/agenda"
+	"github.com/dunlindb/dunlin/internal/storage/record"
+	"github.com/dunlindb/dunlin/internal/storage/sweep"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -141,21 +143,6 @@ func (f *forest) tree(p int) *tree {
 	return &rows[p/q][p%q]
 }
 
-// update follows a change of a record of partition p that the index shows.
-func (f *forest) update(p int, e *entry, is tally) {
-	t := f.tree(p)
-	if t == nil {
-		return
-	}
-	if e.was.corrupt || is.corrupt {
-		f.markDirty(p)
-	}
-	if is.sum != e.was.sum || is.contents != e.was.contents || is.expires != e.was.expires {
-		t.replace(leafOf(e.key), e.k.Bucket, e.was, is)
-		t.noteDues(e.key, is.due)
-	}
-}
-
 // markDirty has a partition counted anew.
 func (f *forest) markDirty(p int) {
 	t := f.tree(p)
@@ -210,4 +197,70 @@ func (s *partitionState) LeafSums(p int) (*[replica.Leaves]replica.Sum, bool) {
 		}
 	}
 	return out, t.ready() && !s.drops.has(p)
+}
+
+// counted is what the records of a partition add up to. The zero value is a partition without records.
+type counted struct {
+	leaves   *[replica.Leaves]sum // nil: all zero
+	contents Contents
+	shares   shares
+	due      dues
+	damaged  bool  // some record is corrupt or incomplete
+	read     int64 // bytes that the count read
+}
+
+func (c counted) leaf(i int) sum {
+	if c.leaves == nil {
+		return sum{}
+	}
+	return c.leaves[i]
+}
+
+// split makes room for the sums of new partitions. Neither these nor what they come from can be relied on until
+// splitSums is through. All shards stand.
+func (f *forest) split(old, next *groups) {
+	rows := slices.Clone(*f.rows.Load())
+	for g := len(old.names) + 1; g <= len(next.names); g++ {
+		row := make([]tree, next.q)
+		for i := range row {
+			row[i].built, row[i].splitting = true, true
+		}
+		rows = append(rows, row)
+	}
+	for i := range rows[0] {
+		rows[0][i].setSplitting(true)
+	}
+	f.rows.Store(&rows)
+}
+
+func (t *tree) setSplitting(on bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.splitting = on
+}
+
+// agendaBytes is the memory that the reaper's agendas of all slices aim at together. The sweeper's get as much.
+const agendaBytes = 4 << 20
+
+// dues says from when on the reaper and the sweeper may have work.
+type dues struct{ reap, sweep agenda.Due }
+
+// duesOf returns the due times of a record, as far as its header shows them.
+func duesOf(h record.Header) dues {
+	d := dues{sweep: sweep.HeaderDue(h)}
+	switch {
+	case h.Life.Deleted, h.Worn && mayPrune(h):
+		d.reap = agenda.Now
+	case h.Life.Expiry != 0:
+		d.reap = max(agenda.Due(h.Life.Expiry), agenda.Now)
+	}
+	return d
+}
+
+func (d dues) or(e dues) dues { return dues{d.reap.Or(e.reap), d.sweep.Or(e.sweep)} }
+
+// noteDues records the due times of a key of the partition; nil: of some key.
+func (t *tree) noteDues(key []byte, d dues) {
+	t.reaping.Note(key, d.reap)
+	t.sweeping.Note(key, d.sweep)
 }

@@ -58,11 +58,6 @@ func stale(p int, given, own uint64) error {
 	return fmt.Errorf("%w: partition %d is in round %d, this is of round %d", replica.ErrStaleRound, p, own, given)
 }
 
-// partitionKey is the key of a slice in keyspaces that have one for each, and what its keys begin with in others.
-func partitionKey(space byte, slice int) []byte {
-	return binary.BigEndian.AppendUint16([]byte{space}, uint16(slice))
-}
-
 func encodeRound(key []byte, round uint64) []byte {
 	return seal(roundMagic, string(key), binary.BigEndian.AppendUint64(nil, round))
 }
@@ -106,19 +101,31 @@ func readRound(txn index.Txn, p int) (round uint64, err error) {
 	return round, nil
 }
 
-// each calls fn for every key of a keyspace, when the store opens. fn may keep neither key nor value.
-func (s *engine) each(space byte, fn func(key, value []byte) error) (err error) {
-	defer s.recoverRead(&err)
-	txn := s.index.Snapshot()
-	defer txn.Discard()
-	return txn.Each([]byte{space}, fn)
+// Rounds returns the reap rounds of partitions, in their order. It does not touch the disk.
+func (s *partitionState) Rounds(ps []int) []uint64 {
+	out := make([]uint64, len(ps))
+	for i, p := range ps {
+		out[i] = s.Round(p)
+	}
+	return out
 }
 
-// MayHaveLostRounds reports whether the store may be in earlier reap rounds than it had entered. That is so from a start with MayHaveLost on, also over
-// restarts, until FoundRounds.
-func (s *engine) MayHaveLostRounds() bool { return s.dir.marked().RoundsLost }
-
-// FoundRounds notes durably that the store has entered the rounds of the other members. Errors wrap ErrDirectory.
-func (s *engine) FoundRounds() error {
-	return s.dir.mark(func(m *marker) { m.RoundsLost = false })
+// writeRound puts a round and its keys under removal into a transaction.
+func writeRound(txn *update, p int, round uint64, earlier []string, added map[string]removing) error {
+	for _, object := range earlier {
+		if _, again := added[object]; again {
+			continue
+		}
+		if err := txn.Delete(removingKey([]byte(object))); err != nil {
+			return err
+		}
+	}
+	for object, r := range added {
+		key := removingKey([]byte(object))
+		if err := txn.Set(key, encodeRemoving(key, r)); err != nil {
+			return err
+		}
+	}
+	key := partitionKey(spaceRound, p)
+	return txn.Set(key, encodeRound(key, round))
 }

@@ -1,12 +1,12 @@
 package storage
 
 import (
+	"unique"
+
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/dunlindb/dunlin/internal/index"
-	"github.com/dunlindb/dunlin/internal/storage/agenda"
-	"github.com/dunlindb/dunlin/internal/storage/cache"
 	"github.com/dunlindb/dunlin/internal/storage/record"
+	"github.com/dunlindb/dunlin/internal/storage/sweep"
 )
 
 // tally is what a record counts for in the sums and counters in memory.
@@ -67,96 +67,120 @@ func unreadableTally(key []byte, h record.Header) tally {
 	return is
 }
 
-// tally is what the entry counts for once it is committed.
-func (e *entry) tally() tally {
-	if e.absent() {
-		return tally{}
-	}
-	if e.hint {
-		return tally{found: true, bytes: hintBytes(e.key, e.header.Size), since: e.since}
-	}
-	return headerTally(e.key, record.Header{
-		Incomplete: e.incomplete, Digest: e.digest, Life: e.header.Life, Worn: e.header.Worn, Size: e.header.Size, Short: e.header.Short,
-	})
+// Contents says how much a store holds. Hints are not included.
+type Contents struct {
+	Keys       int64 // records with a value. An expired value counts until it is swept or reaped
+	Tombstones int64 // all other records
+	Bytes      int64 // of the names and the encoded objects before packing, tombstones included
+
+	growth int64 // about the bytes by which deleting all keys would enlarge the records
 }
 
-// remember tells the records in memory what became of an entry.
-func (s *writer) remember(e *entry, committed bool) {
-	if !committed || e.value == nil || e.header.Incomplete {
-		s.cache.Forget(e.key) // what is there is not known, or not whole
-		return
-	}
-	s.cache.Put(e.key, cache.Record{Header: e.header, Payload: e.value[e.header.Len():], Object: &e.rec.Object}, e.cold)
-}
+const (
+	// tombstoneGrowth is what a delete may add to an object: an entry of the vector, and a note.
+	tombstoneGrowth = 96
+	// A short record may grow by shortGrowth more. Its header gains an own actor, and its omitted content type frees nothing.
+	shortGrowth = 41 + 35
+)
 
-// follow counts what the journal has of an entry, and had, after a commit. If that failed, the index may still refer to what it had.
-func (s *writer) follow(e *entry, err error) {
-	if isNotWritten(err) {
-		return
-	}
-	s.journal.count(e.old.at, -footprint(e.key, e.old.header))
-	s.journal.count(e.at, footprint(e.key, e.header))
-	if err == nil {
-		s.journal.replaced(e.old.at)
-	}
-}
-
-// look tells what the index shows of an entry, whatever became of the commit.
-func (e *entry) look(s *engine, txn index.Txn) (is tally) {
-	err := func() (err error) {
-		defer s.recoverRead(&err)
-		stored, found, err := txn.Get(e.key)
-		if found {
-			is = e.tallyOf(stored.Value)
+// contentsOf returns what one record counts for.
+func contentsOf(key []byte, h record.Header) Contents {
+	c := Contents{Bytes: int64(len(key) + h.Size)}
+	if sweep.Empty(h.Life) {
+		c.Tombstones = 1
+	} else { // the larger an object is, the more of that growth its value pays for
+		growth := min(tombstoneGrowth, journalLeast-h.Size)
+		if h.Short {
+			growth += shortGrowth
 		}
-		return err
-	}()
-	if err != nil {
-		return corruptTally
+		c.Keys, c.growth = 1, int64(max(0, growth))
 	}
-	return is
+	return c
 }
 
-func (e *entry) tallyOf(value []byte) tally {
-	if e.hint {
-		return hintTally(e.key, value)
-	}
-	return recordTally(e.key, value)
+func (c Contents) add(d Contents) Contents {
+	return Contents{c.Keys + d.Keys, c.Tombstones + d.Tombstones, c.Bytes + d.Bytes, c.growth + d.growth}
 }
 
-// settle brings the counters in memory up to what the index shows after the commit. A failed one may show or not.
-func (b *batch) settle(err error) {
-	if !b.dirty {
-		return
+func (c Contents) sub(d Contents) Contents {
+	return c.add(Contents{-d.Keys, -d.Tombstones, -d.Bytes, -d.growth})
+}
+
+// Contents adds up counters that are kept beside the Merkle sums, so it does not touch the disk. It returns false until the store
+// has counted its records after Open.
+func (s *partitionState) Contents() (all Contents, known bool) {
+	select {
+	case <-s.forest.built:
+	default:
+		return Contents{}, false
 	}
-	s, committed := b.sh.s, err == nil
-	var txn index.Txn
-	if !committed {
-		txn = s.index.Snapshot()
-		defer txn.Discard()
-	}
-	for _, e := range b.entries.list {
-		if !e.dirty {
-			continue
-		}
-		is := tally{}
-		if committed {
-			if is = e.tally(); is.due.reap != agenda.Never {
-				is.due.reap = s.reapDue(e.header, e.rec.Object, s.opt.Now().UnixMilli())
-			}
-			s.sweeper.committed(e)
-		} else {
-			is = e.look(&s.engine, txn)
-		}
-		s.follow(e, err)
-		if e.hint {
-			if e.was.found && !is.found {
-				s.deleted.note(e.k.Partition, s.snapshots.version())
-			}
-			s.hints.settle(e.target, hintPart{e.k.Partition, e.k.Bucket}, e.was, is, e.reserved)
-		} else {
-			s.forest.update(s.partition(e.k), e, is)
-			s.remember(e, committed)
+	for _, row := range *s.forest.rows.Load() {
+		for i := range row {
+			t := &row[i]
+			t.mu.Lock()
+			all = all.add(t.contents)
+			t.mu.Unlock()
 		}
 	}
+	return all, true
+}
+
+// bucketID stands for a bucket's name, so that all partitions share one copy of the name.
+type bucketID = unique.Handle[string]
+
+// share counts the records with a value that one bucket has in one partition.
+type share struct {
+	keys, expiring int32
+	bytes          int64
+}
+
+func (s share) add(t share) share {
+	return share{s.keys + t.keys, s.expiring + t.expiring, s.bytes + t.bytes}
+}
+
+func (s share) sub(t share) share { return s.add(share{-t.keys, -t.expiring, -t.bytes}) }
+
+// share returns what a record counts for in its bucket.
+func (t *tally) share() (s share) {
+	if t.contents.Keys == 0 {
+		return s
+	}
+	if t.expires {
+		s.expiring = 1
+	}
+	s.keys, s.bytes = 1, t.contents.Bytes
+	return s
+}
+
+// shares divides a partition's contents among its buckets. Like the sums, a share may be negative until the first count has ended.
+type shares map[bucketID]share
+
+func (s *shares) add(bucket bucketID, delta share) {
+	switch sum := (*s)[bucket].add(delta); {
+	case sum == share{}:
+		delete(*s, bucket)
+	case *s == nil:
+		*s = shares{bucket: sum}
+	default:
+		(*s)[bucket] = sum
+	}
+}
+
+// shift adds what one count has, and takes off what another has.
+func (s *shares) shift(plus, minus shares) {
+	for bucket, held := range plus {
+		s.add(bucket, held)
+	}
+	for bucket, held := range minus {
+		s.add(bucket, share{}.sub(held))
+	}
+}
+
+// reserve returns what the guard keeps free: for the index's own writes, and for the tombstones of all keys.
+func (s *partitionState) reserve() (index, tombstones uint64) {
+	held, _ := s.Contents()
+	u, growth := s.index.Usage(), uint64(max(held.growth, 0))
+	index = u.Reserve()
+	u.Tables += growth
+	return index, growth + u.Reserve() - index
 }

@@ -273,6 +273,7 @@ func (h runHeap) Len() int           { return len(h) }
 func (h runHeap) Less(i, j int) bool { return h[i].entries[0].Key < h[j].entries[0].Key }
 func (h runHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
 func (h *runHeap) Push(x any)        { *h = append(*h, x.(*run)) }
+
 func (h *runHeap) Pop() any {
 	old := *h
 	last := old[len(old)-1]

@@ -8,6 +8,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 	"github.com/dunlindb/dunlin/internal/storage/names"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 )
@@ -187,4 +188,54 @@ func (w *walk) pause() error {
 	}
 	w.turns.next()
 	return w.ctx.Err()
+}
+
+// openNames connects the index of names to a store. It runs before the first write, and while dunlin.json still notes a possible loss.
+func openNames(s *engine) (*names.Index, error) {
+	return names.Open(names.Deps{
+		View: func(fn func(index.Txn) error) (err error) {
+			defer s.recoverRead(&err)
+			txn := s.index.Snapshot()
+			defer txn.Discard()
+			return fn(txn)
+		},
+		Update: func(keys [][]byte, fn func(names.Writer) error) error {
+			size := 0
+			for _, key := range keys {
+				size += len(key) + entryOverhead
+			}
+			if err := s.guard.Admit(diskguard.NoClient, int64(size)); err != nil {
+				return err
+			}
+			defer s.guard.Release(int64(size))
+			// These names go into the frame, because it has no records to derive them from.
+			err := s.update(func(u *update) error { return fn(u) })
+			if err == nil {
+				s.guard.Wrote(size)
+			}
+			return err
+		},
+		Sync: func() (uint64, error) {
+			err := s.syncDisk()
+			return s.SyncedFrame() + 1, err
+		},
+		Version: func() uint64 { return s.snapshots.version() },
+		Vouch:   s.dir.vouchForNames,
+		Healthy: s.Healthy, Log: s.log,
+	}, names.Start{Vouched: s.dir.marked().NamesFrame, NextFrame: s.frameAtOpen + 1, Lost: s.lost})
+}
+
+// ErrNameMissing is the finding of CheckNames.
+var ErrNameMissing = names.ErrMissing
+
+// CheckNames reads all records, and returns ErrNameMissing if the names count as complete and a record lacks its own. It is for
+// simulations. Other errors: ErrRead, ErrCorrupt and ErrClosed.
+func (s *reader) CheckNames() error {
+	return s.view(func(txn index.Txn) error {
+		err := s.names.Check(txn)
+		if err != nil && !errors.Is(err, ErrNameMissing) {
+			return readError(err)
+		}
+		return err
+	})
 }

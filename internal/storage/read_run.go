@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"context"
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/register"
@@ -12,25 +11,6 @@ import (
 
 // maxGap is how many records a run passes over between two of its keys. More steps would cost more than a lookup.
 const maxGap = 8
-
-// MergeAll is Merge for each of the objects, in their order. It queues all before it waits, so they share commits.
-// It returns one error for each object.
-func (s *writer) MergeAll(ctx context.Context, merges []replica.Merge) []error {
-	errs, queued := make([]error, len(merges)), make([]*op, len(merges))
-	for i := range merges {
-		m := &merges[i]
-		queued[i] = s.newMerge(m.Key, m.Object, m.MergeOptions)
-		queued[i].ctx = ctx
-		errs[i] = s.queue(queued[i])
-	}
-	for i, o := range queued {
-		if errs[i] == nil {
-			errs[i] = o.await()
-		}
-		s.free(o)
-	}
-	return errs
-}
 
 // PeekRun returns what Peek returns for the first of the keys, perhaps for none. It seeks once for each partition and bucket, and
 // steps from record to record. The run ends after the object that takes it above room bytes.
@@ -78,7 +58,7 @@ func (r *recordRun) readRange(keys []replica.Key) bool {
 		}
 		return nil
 	})
-	if err != nil || s.rounds.get(first.Partition) != round { // Store.get has the reason
+	if err != nil || s.rounds.get(first.Partition) != round { // reader.get has the reason
 		r.copies = r.copies[:before]
 	}
 	return len(r.copies) == before+len(keys)

@@ -36,28 +36,6 @@ func (u *unsettled) remove(key []byte) {
 	delete(u.keys, string(key))
 }
 
-func (e *entry) changesRegister() bool {
-	return e.dirty && !e.hint && register.Promise(e.rec.Context) != 0
-}
-
-// unsettleRegisters comes before the commit.
-func (b *batch) unsettleRegisters() {
-	for _, e := range b.entries.list {
-		if e.changesRegister() {
-			b.sh.s.unsettled.add(e.key)
-		}
-	}
-}
-
-// settleRegisters comes after the cache has learnt the outcome. After a failed commit, a key stays unsettled until it is written again.
-func (b *batch) settleRegisters() {
-	for _, e := range b.entries.list {
-		if e.changesRegister() && !b.sh.suspect(e.key) {
-			b.sh.s.unsettled.remove(e.key)
-		}
-	}
-}
-
 // keep caches a record that was read from the index. A read from the cache always votes, so an unsettled register stays out.
 func (s *reader) keep(key []byte, l *loaded, moment uint64) {
 	if register.Promise(l.record.Context) == 0 || !s.unsettled.has(key) {

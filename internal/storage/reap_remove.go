@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/changelog"
 	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 	"github.com/dunlindb/dunlin/internal/storage/record"
+	"github.com/dunlindb/dunlin/internal/storage/sweep"
 	"github.com/dunlindb/dunlin/internal/wire"
 )
 
@@ -202,4 +205,57 @@ func (r *removal) settle(err error) {
 			delete(r.s.shardOf(key).suspects, string(key))
 		}
 	}
+}
+
+// commit commits a removal, and deletes the names of its records. All shards stand.
+func (r *removal) commit() error {
+	size := len(r.txn.frame)
+	for _, key := range r.deleted {
+		size += len(key) + entryOverhead
+	}
+	deleteNames := func(u *update) error {
+		for _, key := range r.deleted {
+			if err := u.deleteName(key); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if size <= batchIndex {
+		if err := deleteNames(r.txn); err != nil {
+			return notWritten{err}
+		}
+		return r.s.commit(r.txn)
+	}
+	// Peers choose how many keys a removal has, and the names of many long keys do not fit into the same transaction.
+	err := r.s.commit(r.txn)
+	if err == nil && len(r.deleted) > 0 {
+		_ = r.s.update(deleteNames) // a failure is logged, and leaves only spare names
+	}
+	return err
+}
+
+// expiredAtOnce entries of the longest keys fit a transaction.
+const expiredAtOnce = 100
+
+// logExpired appends entries for the expired values that a removal deletes. They get commits of their own before the removal, which
+// may fill a transaction. Reads do not show these values any more. All shards stand.
+func (r *removal) logExpired() error {
+	s := r.s
+	expired := slices.DeleteFunc(slices.Clone(r.entries), func(e *entry) bool {
+		pruned := !e.rec.IsZero()
+		return pruned || e.old.header.Life.Expiry == 0 || sweep.Empty(e.old.header.Life) || !s.logs.Has(e.k.Bucket)
+	})
+	for some := range slices.Chunk(expired, expiredAtOnce) {
+		err := s.commitLogs(func(_ changelog.Writer, c *changelog.Commit) error {
+			for _, e := range some {
+				s.logs.Add(c, changelog.Change{Bucket: e.k.Bucket, Key: e.k.Key, Slice: partitionOf(e.key)})
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

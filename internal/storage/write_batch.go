@@ -4,14 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/cache"
 	"github.com/dunlindb/dunlin/internal/storage/record"
-	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )
@@ -58,11 +56,6 @@ type entry struct {
 	since    int64 // Unix milliseconds when the hint was first stored
 	bytes    int64 // that the hint counts for, by the latest change
 	reserved int64 // of these, what was not counted when the batch began
-}
-
-type dropped struct {
-	target    ring.NodeID
-	partition int
 }
 
 // entries are those of one batch, by key. The next batch of the shard uses the memory again: nobody may keep one.
@@ -250,206 +243,28 @@ func (b *batch) load(o *op) (loaded, error) {
 	return b.read(o)
 }
 
-func (b *batch) mint(o *op, e *entry) {
-	anew, err := b.writable(e, true)
-	if err != nil {
-		o.err = err
-		return
+// completeFor reads the values of an entry that has none. It fails only if the op is to be parked.
+func (b *batch) completeFor(o *op, e *entry) error {
+	l, err := b.read(o)
+	if errors.Is(err, errNotNow) {
+		return err
 	}
-	o.minted, o.err = b.sh.minter().Mint(e.rec, *o.write)
-	if e.old.outlined && (o.err != nil || cache.KeepsAny(o.minted.Record.Object, e.rec.Object)) {
-		if o.err = b.completeFor(o, e); o.err == nil {
-			b.mint(o, e)
-		}
-		return
-	}
-	if o.err != nil {
-		return
-	}
-	if s, next := b.sh.s, &o.minted.Record; o.write.Deleted && !o.write.ID.Client && s.guard.Short() {
-		next.Object = withoutLateNotes(e.rec.Object, next.Object, s.opt.Now().Add(-s.opt.Limits.Window).UnixMilli())
-	}
-	b.storeMinted(o, e, !o.minted.Existing, anew)
-}
-
-// storeMinted answers a client's write, and makes its record the entry's if that has changed. anew is as writable returns it.
-func (b *batch) storeMinted(o *op, e *entry, changed, anew bool) {
-	if weigh(o.minted.Record.Object) > record.MaxObject {
-		o.err = ErrTooLarge
-		return
-	}
-	if changed {
-		if o.err = b.replace(o, e, o.minted.Record); o.err != nil {
-			return
-		}
-		if anew {
-			e.err, e.incomplete = nil, false
-		}
-		if e.hint {
-			b.sh.remember(o.key, e.rec.Own)
-		}
-	}
-	b.sh.s.metrics.mints.Inc()
-	o.ack = Ack{Changed: changed, Object: e.rec.Object, Digest: e.digest}
-}
-
-func (b *batch) merge(o *op, e *entry) {
-	s := b.sh.s
-	e.giveUpCorruptHint()
-	// On a corrupt record there is nothing to merge with. Not even its own actor may be continued.
-	replace := errors.Is(e.err, ErrCorrupt)
-	if e.err != nil && !replace {
-		o.err = e.err
-		return
-	}
-	var cur vclock.Record
-	if !replace {
-		cur = e.rec
-	}
-	next := cur.Absorb(o.object)
-	if e.old.outlined && cache.KeepsAny(next.Object, cur.Object) {
-		if o.err = b.completeFor(o, e); o.err == nil {
-			b.merge(o, e)
-		}
-		return
-	}
-	next.Object = next.Purge(s.opt.Now().UnixMilli()-s.opt.Limits.Window.Milliseconds(), s.opt.Limits.Retired)
-	if weigh(next.Object) > record.MaxObject {
-		o.err = ErrTooLarge
-		return
-	}
-	changed := replace || !sameState(cur.Object, next.Object)
-	incomplete := (e.incomplete || replace) && !o.opt.Heal
-	if changed || incomplete != e.incomplete {
-		if o.err = b.replace(o, e, next); o.err != nil {
-			return
-		}
-		e.err, e.incomplete = nil, incomplete
-	} else if !e.dirty {
-		s.metrics.unchanged.Inc()
-	}
-	s.metrics.merges.Inc()
-	o.ack = Ack{Changed: changed, Object: e.rec.Object, Digest: e.digest, Before: cur.Context, Incomplete: e.incomplete}
-}
-
-// remove deletes what has exactly the digest.
-func (b *batch) remove(o *op, e *entry) {
-	if e.err != nil && !(e.corrupt && o.digest == vclock.Digest{}) {
-		if !e.corrupt {
-			o.err = e.err
-		}
-		return
-	}
-	if e.err == nil && (e.rec.IsZero() || e.digest != o.digest) {
-		return
-	}
-	e.giveUpCorruptHint()
-	if o.err = b.change(e, vclock.Record{}); o.err == nil {
-		o.ack = Ack{Changed: true}
-	}
-}
-
-// sameState reports whether writing next over cur would store anything new. When a retired id was noted does not
-// count: replicas would hand it to and fro.
-func sameState(cur, next vclock.Object) bool {
-	return cur.Equal(next) && slices.EqualFunc(cur.Retired, next.Retired, func(r, t vclock.Retired) bool {
-		return r.ID == t.ID
-	})
-}
-
-// replace makes r what the entry holds for an op, if the disk has room for all of the object: the op may be small and
-// the key large. It fails with ErrFull or ErrHintsFull, and then does nothing.
-func (b *batch) replace(o *op, e *entry, r vclock.Record) error {
-	level := o.levelFor(e, r.Object)
-	if level != o.queueLevel() {
-		if err := b.sh.s.guard.Admit(level, 0); err != nil {
-			return err
-		}
-	}
-	if more := int64(weigh(r.Object)) + opOverhead - o.held; more > 0 {
-		if err := b.sh.s.guard.Admit(level, more); err != nil {
-			return err
-		}
-		o.held += more
-	}
-	return b.change(e, r)
-}
-
-// change makes r what the entry holds. It fails only for hints, with ErrHintsFull, and then does nothing.
-func (b *batch) change(e *entry, r vclock.Record) error {
-	if e.hint {
-		if err := b.changeHint(e, &r); err != nil {
-			return err
-		}
-	}
-	b.sh.s.replaced.Keep(e.rec.Object, r.Object, b.sh.s.opt.Limits.Retired)
-	e.news = e.news || !slices.EqualFunc(e.rec.Siblings, r.Siblings, func(s, t vclock.Sibling) bool {
-		return s.Dot == t.Dot && s.Expiry == t.Expiry // two attempts of one request may differ only in the expiry
-	})
-	e.rec, e.digest, e.dirty, e.old.outlined = r, vclock.Digest{}, true, false
-	if !r.IsZero() {
-		e.digest = r.Digest(e.k.Bucket, e.k.Key)
-	}
-	if !e.hint && !b.sh.s.buckets.has(e.k.Bucket) && !slices.Contains(b.buckets, e.k.Bucket) {
-		b.buckets = append(b.buckets, e.k.Bucket)
-		b.index += len(e.k.Bucket) + entryOverhead
-	}
+	e.complete(l, err)
 	return nil
 }
 
-const entryOverhead = 64 // the index's own, and more
-
-func (b *batch) weigh(e *entry) {
-	payload, rest := weigh(e.rec.Object), len(e.key)+record.HeaderSize+entryOverhead+e.alarmsWeight()
-	if b.changesName(e) {
-		rest += len(e.key) + entryOverhead
+// complete gives an entry the values that were read. After an error, the entry is one that cannot be read.
+func (e *entry) complete(l loaded, err error) {
+	e.rec, e.err, e.old.outlined = l.record, err, false
+	if e.corrupt = errors.Is(err, ErrCorrupt); e.corrupt {
+		e.was = corruptTally
 	}
-	b.weight += payload + rest - e.weight
-	b.index += min(payload, journalLeast) + rest - e.index
-	e.weight, e.index = payload+rest, min(payload, journalLeast)+rest
 }
 
-// fill encodes what changed into the transaction.
-func (b *batch) fill() error {
-	for _, bucket := range b.buckets {
-		if err := b.txn.Set(bucketKey(bucket), bucketValue); err != nil {
-			return err
-		}
+// rewrite has an entry written as it is.
+func (b *batch) rewrite(e *entry) {
+	if e.old.outlined {
+		e.complete(b.sh.s.load(b.txn.Txn, e.k, e.key))
 	}
-	for _, d := range b.dropped {
-		if err := b.txn.Set(droppedKey(b.sh.s.groups(), d.target, d.partition), droppedValue); err != nil {
-			return err
-		}
-	}
-	enc := wire.NewEncoder()
-	defer func() { enc.Free() }()
-	for _, e := range b.entries.list {
-		if !e.dirty {
-			continue
-		}
-		if e.absent() { // a corrupt record that nobody else holds
-			if err := b.txn.Delete(e.key); err != nil {
-				return err
-			}
-			continue
-		}
-		if !e.hint && !e.old.found {
-			b.sh.s.seen.Add(e.key)
-		}
-		enc.Free()
-		enc = wire.NewEncoder()
-		e.rec.Encode(enc)
-		rec := e.rec
-		if e.hint {
-			rec.Own = hintOwn(e.since)
-		}
-		h := record.NewHeader(rec, e.digest, e.incomplete)
-		h.Short = b.sh.s.format == FormatShort
-		if err := b.txn.setRecord(e, h, enc.Bytes()); err != nil {
-			return err
-		}
-		b.written += record.HeaderSize + e.header.Stored()
-	}
-	b.fillLogs()
-	return b.fillNames()
+	e.dirty = e.dirty || e.err == nil
 }

@@ -3,7 +3,6 @@ package storage
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -11,7 +10,6 @@ import (
 	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/changelog"
 	"github.com/dunlindb/dunlin/internal/storage/diskguard"
-	"github.com/dunlindb/dunlin/internal/storage/sweep"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -139,31 +137,6 @@ func (b *batch) fillLogs() {
 			s.logs.Add(&b.txn.logged, ch)
 		}
 	}
-}
-
-// expiredAtOnce entries of the longest keys fit a transaction.
-const expiredAtOnce = 100
-
-// logExpired appends entries for the expired values that a removal deletes. They get commits of their own before the removal, which
-// may fill a transaction. Reads do not show these values any more. All shards stand.
-func (r *removal) logExpired() error {
-	s := r.s
-	expired := slices.DeleteFunc(slices.Clone(r.entries), func(e *entry) bool {
-		pruned := !e.rec.IsZero()
-		return pruned || e.old.header.Life.Expiry == 0 || sweep.Empty(e.old.header.Life) || !s.logs.Has(e.k.Bucket)
-	})
-	for some := range slices.Chunk(expired, expiredAtOnce) {
-		err := s.commitLogs(func(_ changelog.Writer, c *changelog.Commit) error {
-			for _, e := range some {
-				s.logs.Add(c, changelog.Change{Bucket: e.k.Bucket, Key: e.k.Key, Slice: partitionOf(e.key)})
-			}
-			return nil
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (s *writer) logMetrics() []prometheus.Collector {

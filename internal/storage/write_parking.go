@@ -1,11 +1,5 @@
 package storage
 
-import (
-	"errors"
-
-	"github.com/dunlindb/dunlin/internal/storage/record"
-)
-
 // maxParked bounds the keys that a shard has read beside its loop. Beyond it, the loop waits for the disk itself.
 const maxParked = 128
 
@@ -123,13 +117,4 @@ func (b *batch) read(o *op) (loaded, error) {
 		return loaded{}, errNotNow
 	}
 	return b.sh.s.loadBy(b.txn.Txn, o.k, o.key, b.reader(o))
-}
-
-// readUnlessCold is readNow where the system can tell what is in memory, and read elsewhere.
-func (j *journal) readUnlessCold(p record.Location, b []byte) error {
-	err := j.readNow(p, b)
-	if errors.Is(err, errors.ErrUnsupported) {
-		return j.read(p, b)
-	}
-	return err
 }

@@ -1,7 +1,7 @@
 package storage
 
 import (
-	"fmt"
+	"context"
 	"runtime"
 	"sync/atomic"
 	"time"
@@ -177,46 +177,51 @@ func (sh *shard) minter() vclock.Minter {
 	}
 }
 
-// answer tells every caller. err is that of the commit.
-func (b *batch) answer(err error) {
-	fsynced := b.sh.s.opt.Durability == Fsync
-	for _, o := range b.ops {
-		o.ack.Fsynced = fsynced
-		if err != nil && o.err == nil {
-			o.err = fmt.Errorf("%w: %w", ErrCommit, err)
-		}
-		b.sh.s.guard.Release(o.held)
-		if o.then != nil {
-			o.then(o)
-		} else {
-			o.done <- struct{}{}
-		}
-	}
+// barrier stops the shards between two batches.
+type barrier struct {
+	arrived chan struct{} // one for each shard that stands
+	release chan struct{} // closed: go on
 }
 
-// report names the keys whose siblings the batch has changed.
-func (b *batch) report() {
-	for _, e := range b.entries.list {
-		if e.news && !e.hint {
-			b.sh.s.opt.Changed(e.k.Bucket, e.k.Key)
-		}
-	}
+func (b *barrier) wait() {
+	b.arrived <- struct{}{}
+	<-b.release
 }
 
-// commit writes the batch in one transaction. With nothing to write there is nothing to wait for: all that the
-// batch read was committed by an earlier one.
-func (b *batch) commit() error {
-	defer b.txn.Discard()
-	m := b.sh.s.metrics
-	m.batchOps.Observe(float64(len(b.ops)))
-	if !b.dirty {
-		return nil
-	}
-	if err := b.fill(); err != nil {
+// exclusive runs fn while every shard stands between two batches: all earlier writes are committed or have failed,
+// and no later one is looked at before fn has returned. fn may touch the shards' own fields. It must be quick.
+//
+// The barriers go through the queues, so a caller waits for what is queued before it. Lock order: exclusion, then mu.
+func (s *writer) exclusive(ctx context.Context, fn func() error) error {
+	if err := ctx.Err(); err != nil {
 		return err
 	}
-	begin := time.Now()
-	err := b.sh.s.commit(b.txn)
-	m.commitSeconds.Observe(time.Since(begin).Seconds())
-	return err
+	select {
+	case s.exclusion <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer func() { <-s.exclusion }()
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.closed {
+		return ErrClosed
+	}
+	b := &barrier{arrived: make(chan struct{}, len(s.shards)), release: make(chan struct{})}
+	defer close(b.release) // also for a shard that comes after the caller has gone
+	for _, sh := range s.shards {
+		select {
+		case sh.queue <- &op{barrier: b}:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	for range s.shards {
+		select {
+		case <-b.arrived:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return fn()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/register"
+	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/agenda"
 	"github.com/dunlindb/dunlin/internal/storage/diskguard"
 	"github.com/dunlindb/dunlin/internal/storage/record"
@@ -250,4 +251,28 @@ func (b *batch) sweep(o *op, e *entry) {
 		}
 	}
 	o.ack.Object = e.rec.Object
+}
+
+// remembersUntil returns the Unix milliseconds from which remembers is false.
+func (s *writer) remembersUntil(o vclock.Object) (until int64) {
+	window := s.opt.Limits.Window.Milliseconds()
+	for i := range o.Siblings {
+		if sib := &o.Siblings[i]; sib.ID.Client {
+			until = max(until, sib.Stamp.Millis()+window, sib.Expiry+window)
+		}
+	}
+	for i := range o.Retired {
+		until = max(until, o.Retired[i].At+window)
+	}
+	return until
+}
+
+// reapDue returns from when on a record may be a candidate, given its object. It ignores dates that a fast clock may have made.
+func (s *writer) reapDue(h record.Header, o vclock.Object, now int64) agenda.Due {
+	due, until := duesOf(h).reap, s.remembersUntil(o)
+	if h.Life == (replica.Life{}) || h.Worn && mayPrune(h) && !h.Life.Over(now) ||
+		until > max(now, h.Life.Expiry)+2*s.opt.Limits.Window.Milliseconds() {
+		return due
+	}
+	return max(due, agenda.Due(until))
 }

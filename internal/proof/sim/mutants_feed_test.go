@@ -112,7 +112,8 @@ var feedRules = proofs{
 		"internal/feed/page.go", "err == nil && showsExpired(", "err == nil && !PLANTED && showsExpired(",
 	}, "internal/feed TestANodeWithASlowClockReportsAnExpiry"}, {mutant{
 		"feed-15-reaping-unlogged", "the reaping of an expired value makes no entry",
-		"internal/storage/write_logs.go", "return pruned || e.old.header.Life.Expiry == 0", "return PLANTED || pruned || e.old.header.Life.Expiry == 0",
+		"internal/storage/reap_remove.go",
+		"return pruned || e.old.header.Life.Expiry == 0", "return PLANTED || pruned || e.old.header.Life.Expiry == 0",
 	}, "internal/storage TestReapingOfAnExpiredValueIsLogged"}, {mutant{
 		"feed-16-no-watch", "a scan leaves no watch",
 		"internal/feed/scan.go", "	if q.watch {", "	if q.watch && !PLANTED {",
