@@ -3,6 +3,29 @@
 // keeps hints, which are objects for nodes that could not be reached, and what repair and reaping need: reap rounds,
 // marks of partitions and Merkle sums.
 //
+// # Layers
+//
+// Store is a thin type over four layers and five jobs. Each of these types embeds the type below, so the compiler refuses a call upwards
+// or to another job. A helper type, such as a shard or a lister, holds only its own layer. Every layer names its receiver s, for
+// store.
+//
+//	files       type              embeds          purpose
+//	store*      Store             writer, jobs    opens and closes the layers, and reports their status
+//
+//	hint*       hintStore         writer          keeps writes for other nodes
+//	reap*       reaping           writer          confirms and removes tombstones
+//	ownership*  ownership         recounter       drops partitions, and gives buckets their own
+//	recount*    recounter         writer          builds the Merkle sums, and scrubs the disk
+//	gc*         garbageCollector  writer          frees the space of replaced records
+//
+//	write*      writer            reader          queues writes, and commits them in batches
+//	read*       reader            partitionState  reads, scans and lists records
+//	partition*  partitionState    engine          keeps marks, rounds, sums and counters in memory
+//	engine*     engine                            commits to the journal and the index, and recovers both
+//
+// The engine owns the journal (journal*) and uses the data directory (dir*). All layers share the remaining files, which hold no layer:
+// options, errors, metrics, the keys of the index, the rules of pruning, and the turns of long scans.
+//
 // # Writing
 //
 // Keys are dealt to shards by hash. A shard is one goroutine: it drains its queue, reads every key of the batch
