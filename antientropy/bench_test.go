@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 )
 
 // Two nodes that hold the same 4096 keys in 16 partitions in memory: what each exchange costs, and the list of one

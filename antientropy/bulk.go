@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 )
 
 // leastRun is the length from which a run has paid for its seek.

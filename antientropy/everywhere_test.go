@@ -6,8 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
-	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/ring"
 )

@@ -3,7 +3,7 @@ package antientropy
 import (
 	"context"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 )
 
 // localList reads a span of this node's own keys, page by page.

@@ -3,7 +3,7 @@ package antientropy
 import (
 	"context"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 )
 
 // fillOf returns what an object that this node takes means for the log of its bucket's changes. The first copy of a gained partition is

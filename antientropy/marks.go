@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 
 	"github.com/dunlindb/dunlin/ring"
 )

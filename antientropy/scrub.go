@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 )
 
 // The scrub finds what no comparison of sums can: a record that was lost without a change of the sums, and damage that nobody has read

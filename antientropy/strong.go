@@ -3,13 +3,13 @@ package antientropy
 import (
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/register"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/register"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/ring"
 )
 
 // A lost copy of a strong key may have given a vote that a coordinator still counts. The accept may reach the other primaries
-// only after they were asked. So healing begins when no such vote counts any more (rule 11 in internal/strong/DESIGN.md).
+// only after they were asked. So healing begins when no such vote counts any more (rule 11 in internal/kv/strong/DESIGN.md).
 
 // tooSoonToHeal reports whether a queued record has to wait.
 func (s *Syncer) tooSoonToHeal(e *ring.Epochs, queued replica.Key) bool {

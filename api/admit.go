@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/admission"
+	"github.com/dunlindb/dunlin/internal/limits/admission"
 )
 
 // admit refuses what the client may not do and what this node cannot do now. Any other request waits for its turn and is done.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/api/server"
-	"github.com/dunlindb/dunlin/internal/admission"
+	"github.com/dunlindb/dunlin/internal/limits/admission"
 )
 
 // busyWorld has one slot, which a request holds until the returned function is called.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/catalog/access"
 )
 
 // What the audit log has besides refusals. Each includes those before.

@@ -5,8 +5,8 @@ import (
 	"net/http"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/budget"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/limits/budget"
 )
 
 const (

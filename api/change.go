@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/crdt"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/model/crdt"
 	"github.com/dunlindb/dunlin/vclock"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/catalog/access"
 )
 
 // right is what a client needs for a route. The zero value is no decision: nobody has it, on no node.

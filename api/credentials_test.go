@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/api/apitest"
-	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/catalog/access"
 )
 
 func basic(user, password string) string {

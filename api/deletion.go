@@ -11,10 +11,10 @@ import (
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/kv/undelivered"
+	"github.com/dunlindb/dunlin/internal/model/quorum"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/quorum"
-	"github.com/dunlindb/dunlin/internal/replica"
-	"github.com/dunlindb/dunlin/internal/undelivered"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -31,7 +31,7 @@ type hintFinder interface {
 	Down() []ring.NodeID
 }
 
-// deletion is one request that deletes the keys of a listing. internal/undelivered/DESIGN.md explains its steps.
+// deletion is one request that deletes the keys of a listing. internal/kv/undelivered/DESIGN.md explains its steps.
 type deletion struct {
 	*api
 	r       *http.Request

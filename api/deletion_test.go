@@ -9,10 +9,10 @@ import (
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/kv/undelivered"
+	"github.com/dunlindb/dunlin/internal/model/quorum"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/quorum"
-	"github.com/dunlindb/dunlin/internal/replica"
-	"github.com/dunlindb/dunlin/internal/undelivered"
 	"github.com/dunlindb/dunlin/ring"
 )
 

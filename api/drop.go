@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
+	"github.com/dunlindb/dunlin/internal/model/quorum"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/quorum"
 )
 
 // dropQuery are the parameters of the listing and the deletes of a drop, whatever the bucket's r and w are. A drop finds the keys of

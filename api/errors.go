@@ -8,8 +8,8 @@ import (
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/vclock"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/access"
-	"github.com/dunlindb/dunlin/internal/budget"
-	"github.com/dunlindb/dunlin/internal/feed"
+	"github.com/dunlindb/dunlin/internal/catalog/access"
+	"github.com/dunlindb/dunlin/internal/kv/feed"
+	"github.com/dunlindb/dunlin/internal/limits/budget"
 )
 
 const eventStream = "text/event-stream"

@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/catalog/buckets"
 	"github.com/dunlindb/dunlin/internal/proof/property"
 	"github.com/dunlindb/dunlin/vclock"
 )

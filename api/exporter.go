@@ -9,7 +9,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/catalog/access"
 )
 
 // exporters answer /metrics.

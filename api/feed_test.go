@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/apitest"
-	"github.com/dunlindb/dunlin/internal/feed"
 	"github.com/dunlindb/dunlin/internal/kv"
-	"github.com/dunlindb/dunlin/internal/replica"
-	"github.com/dunlindb/dunlin/internal/watch"
+	"github.com/dunlindb/dunlin/internal/kv/feed"
+	"github.com/dunlindb/dunlin/internal/kv/watch"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )

@@ -7,8 +7,8 @@ import (
 	"regexp"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/access"
-	"github.com/dunlindb/dunlin/internal/admission"
+	"github.com/dunlindb/dunlin/internal/catalog/access"
+	"github.com/dunlindb/dunlin/internal/limits/admission"
 )
 
 // laneOf returns the lane in which a request waits for its slot. Requests that are not about a bucket's keys share one lane. The caller

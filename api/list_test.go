@@ -14,8 +14,8 @@ import (
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/model/quorum"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/quorum"
 )
 
 type pageDoc struct {

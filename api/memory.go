@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/admission"
-	"github.com/dunlindb/dunlin/internal/budget"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/limits/admission"
+	"github.com/dunlindb/dunlin/internal/limits/budget"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/api/server"
-	"github.com/dunlindb/dunlin/internal/budget"
-	"github.com/dunlindb/dunlin/internal/watch"
+	"github.com/dunlindb/dunlin/internal/kv/watch"
+	"github.com/dunlindb/dunlin/internal/limits/budget"
 )
 
 const largeKeys = 4

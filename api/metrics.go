@@ -11,8 +11,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/dunlindb/dunlin/internal/admission"
-	"github.com/dunlindb/dunlin/internal/budget"
+	"github.com/dunlindb/dunlin/internal/limits/admission"
+	"github.com/dunlindb/dunlin/internal/limits/budget"
 )
 
 type metrics struct {

@@ -17,8 +17,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/access"
-	"github.com/dunlindb/dunlin/internal/budget"
+	"github.com/dunlindb/dunlin/internal/catalog/access"
+	"github.com/dunlindb/dunlin/internal/limits/budget"
 )
 
 // operation is a line of a batch.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/catalog/buckets"
 	"github.com/dunlindb/dunlin/internal/kv"
-	"github.com/dunlindb/dunlin/internal/quorum"
+	"github.com/dunlindb/dunlin/internal/model/quorum"
 )
 
 // The parameters of each sort of request.

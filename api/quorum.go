@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/quorum"
+	"github.com/dunlindb/dunlin/internal/model/quorum"
 	"github.com/dunlindb/dunlin/ring"
 )
 

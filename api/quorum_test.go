@@ -10,10 +10,10 @@ import (
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/coordinator"
-	"github.com/dunlindb/dunlin/internal/buckets"
-	"github.com/dunlindb/dunlin/internal/quorum"
-	"github.com/dunlindb/dunlin/internal/session"
-	"github.com/dunlindb/dunlin/internal/undelivered"
+	"github.com/dunlindb/dunlin/internal/catalog/buckets"
+	"github.com/dunlindb/dunlin/internal/kv/undelivered"
+	"github.com/dunlindb/dunlin/internal/model/quorum"
+	"github.com/dunlindb/dunlin/internal/model/session"
 )
 
 func newRegionalWorld(t *testing.T, sizes ...int) *world {

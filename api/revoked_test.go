@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/catalog/access"
 )
 
 // A request may wait for its turn, and for its body, longer than a revocation takes. What comes after the revocation is not done.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/api/apitest"
-	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/catalog/access"
 )
 
 // Each route has one row "| `METHOD /path` | parameters | answer |" in docs/http.md, and each such row has a route.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/session"
+	"github.com/dunlindb/dunlin/internal/model/session"
 )
 
 // A session is carried by cookies, one for each name, so that two answers at once do not overwrite each other; or by a header, which

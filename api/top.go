@@ -9,7 +9,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/top"
+	"github.com/dunlindb/dunlin/internal/observe/top"
 )
 
 // traffic is the part of a request that /cluster/top has not counted yet.

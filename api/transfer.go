@@ -9,7 +9,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api/server"
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/budget"
+	"github.com/dunlindb/dunlin/internal/limits/budget"
 )
 
 const (

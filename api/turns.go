@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/admission"
 	"github.com/dunlindb/dunlin/internal/kv"
-	"github.com/dunlindb/dunlin/internal/quorum"
+	"github.com/dunlindb/dunlin/internal/limits/admission"
+	"github.com/dunlindb/dunlin/internal/model/quorum"
 )
 
 // Costs are in units of a small read or write.

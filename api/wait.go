@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/access"
-	"github.com/dunlindb/dunlin/internal/budget"
+	"github.com/dunlindb/dunlin/internal/catalog/access"
 	"github.com/dunlindb/dunlin/internal/kv"
-	"github.com/dunlindb/dunlin/internal/watch"
+	"github.com/dunlindb/dunlin/internal/kv/watch"
+	"github.com/dunlindb/dunlin/internal/limits/budget"
 )
 
 const (

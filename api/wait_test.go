@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/kv/watch"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/watch"
 )
 
 // inWaitingWorld runs a test in virtual time, on a node with one slot. The key b/k has a value with this ETag.

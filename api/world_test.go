@@ -18,9 +18,9 @@ import (
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/kv"
+	"github.com/dunlindb/dunlin/internal/model/quorum"
+	"github.com/dunlindb/dunlin/internal/model/staleness"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/quorum"
-	"github.com/dunlindb/dunlin/internal/staleness"
 	"github.com/dunlindb/dunlin/internal/version"
 	"github.com/dunlindb/dunlin/vclock"
 )

@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 
-	"github.com/dunlindb/dunlin/internal/crdt"
+	"github.com/dunlindb/dunlin/internal/model/crdt"
+	"github.com/dunlindb/dunlin/internal/model/quorum"
+	"github.com/dunlindb/dunlin/internal/model/replica"
+	"github.com/dunlindb/dunlin/internal/model/session"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/quorum"
-	"github.com/dunlindb/dunlin/internal/replica"
-	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/vclock"
 )
 

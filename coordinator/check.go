@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-	"github.com/dunlindb/dunlin/internal/session"
-	"github.com/dunlindb/dunlin/internal/staleness"
+	"github.com/dunlindb/dunlin/internal/model/replica"
+	"github.com/dunlindb/dunlin/internal/model/session"
+	"github.com/dunlindb/dunlin/internal/model/staleness"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"

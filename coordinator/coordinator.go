@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/budget"
-	"github.com/dunlindb/dunlin/internal/crdt"
+	"github.com/dunlindb/dunlin/internal/limits/budget"
+	"github.com/dunlindb/dunlin/internal/model/crdt"
+	"github.com/dunlindb/dunlin/internal/model/recall"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/recall"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )

@@ -1,9 +1,9 @@
 package coordinator
 
 import (
+	"github.com/dunlindb/dunlin/internal/model/quorum"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/quorum"
-	"github.com/dunlindb/dunlin/internal/replica"
 )
 
 // The names in this file have moved to internal packages. They stay here for programs of other modules.

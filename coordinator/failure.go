@@ -3,8 +3,8 @@ package coordinator
 import (
 	"errors"
 
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/replica"
 )
 
 // wordNoHint is the outcome of a fallback that holds nothing of the key. Package peer has the other words.

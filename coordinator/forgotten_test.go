@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/recall"
+	"github.com/dunlindb/dunlin/internal/model/recall"
 	"github.com/dunlindb/dunlin/vclock"
 )
 

@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/proof/peernet"
-	"github.com/dunlindb/dunlin/internal/replica"
 )
 
 func TestForwardIsRepeatedOnlyWhenCertainlyNotDone(t *testing.T) {

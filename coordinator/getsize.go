@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/budget"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/limits/budget"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/dunlindb/dunlin/internal/quorum"
+	"github.com/dunlindb/dunlin/internal/model/quorum"
 )
 
 func TestAListingNamesTheKeysOnWhichPrimariesDiffer(t *testing.T) {

@@ -3,7 +3,7 @@ package coordinator
 import (
 	"sync"
 
-	"github.com/dunlindb/dunlin/internal/quorum"
+	"github.com/dunlindb/dunlin/internal/model/quorum"
 	"github.com/dunlindb/dunlin/ring"
 )
 

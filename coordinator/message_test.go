@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/google/go-cmp/cmp"
 

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/model/session"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/proof/checker"
-	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/vclock"
 )
 

@@ -3,8 +3,8 @@ package coordinator
 import (
 	"slices"
 
+	"github.com/dunlindb/dunlin/internal/model/quorum"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/quorum"
 	"github.com/dunlindb/dunlin/ring"
 )
 

@@ -1,7 +1,7 @@
 package coordinator
 
 import (
-	"github.com/dunlindb/dunlin/internal/quorum"
+	"github.com/dunlindb/dunlin/internal/model/quorum"
 	"github.com/dunlindb/dunlin/ring"
 )
 

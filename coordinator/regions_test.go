@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/model/quorum"
+	"github.com/dunlindb/dunlin/internal/model/session"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/proof/peernet"
-	"github.com/dunlindb/dunlin/internal/quorum"
-	"github.com/dunlindb/dunlin/internal/session"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/vclock"
 )

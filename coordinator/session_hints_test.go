@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/session"
+	"github.com/dunlindb/dunlin/internal/model/session"
 )
 
 // All primaries were down when the client wrote, so one fallback alone has the write. The primaries are back, and that one is down.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/events"
+	"github.com/dunlindb/dunlin/internal/observe/events"
 )
 
 // maxBackupAge keeps the time of a backup after 1970.

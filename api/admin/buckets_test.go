@@ -12,8 +12,8 @@ import (
 	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/buckets"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/catalog/buckets"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/ring"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/events"
+	"github.com/dunlindb/dunlin/internal/observe/events"
 	"github.com/dunlindb/dunlin/ring"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/staleness"
+	"github.com/dunlindb/dunlin/internal/model/staleness"
 	"github.com/dunlindb/dunlin/ring"
 )
 

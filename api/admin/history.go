@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/vitals"
+	"github.com/dunlindb/dunlin/internal/observe/vitals"
 	"github.com/dunlindb/dunlin/ring"
 )
 

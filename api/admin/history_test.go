@@ -9,7 +9,7 @@ import (
 
 	"github.com/dunlindb/dunlin/api"
 	"github.com/dunlindb/dunlin/api/apitest"
-	"github.com/dunlindb/dunlin/internal/vitals"
+	"github.com/dunlindb/dunlin/internal/observe/vitals"
 )
 
 func TestHistoryOfThisNodeAndOfAnother(t *testing.T) {

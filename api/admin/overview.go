@@ -13,8 +13,8 @@ import (
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/health"
-	"github.com/dunlindb/dunlin/internal/survey"
-	"github.com/dunlindb/dunlin/internal/vitals"
+	"github.com/dunlindb/dunlin/internal/observe/survey"
+	"github.com/dunlindb/dunlin/internal/observe/vitals"
 	"github.com/dunlindb/dunlin/ring"
 )
 

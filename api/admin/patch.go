@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/catalog/buckets"
 )
 
 // maxN is the highest number of replicas that a key may have.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/catalog/buckets"
 )
 
 // ResetBucket gives a bucket the default properties. It returns the live members that have not confirmed that.

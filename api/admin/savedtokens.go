@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/catalog/access"
 )
 
 // parseSavedTokens reads the tokens that a restore gives to a new user.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/observe/top"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/top"
 	"github.com/dunlindb/dunlin/ring"
 )
 

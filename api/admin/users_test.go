@@ -11,7 +11,7 @@ import (
 	"github.com/dunlindb/dunlin/api/admin"
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/catalog/access"
 	"github.com/dunlindb/dunlin/ring"
 )
 

@@ -11,11 +11,11 @@ import (
 	"github.com/dunlindb/dunlin/api"
 	"github.com/dunlindb/dunlin/api/apitest"
 	"github.com/dunlindb/dunlin/coordinator"
-	"github.com/dunlindb/dunlin/internal/feed"
 	"github.com/dunlindb/dunlin/internal/kv"
-	"github.com/dunlindb/dunlin/internal/staleness"
+	"github.com/dunlindb/dunlin/internal/kv/feed"
+	"github.com/dunlindb/dunlin/internal/model/staleness"
+	"github.com/dunlindb/dunlin/internal/observe/vitals"
 	"github.com/dunlindb/dunlin/internal/version"
-	"github.com/dunlindb/dunlin/internal/vitals"
 )
 
 // world is the whole HTTP interface over a fake node that holds no keys.

@@ -12,12 +12,12 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/dunlindb/dunlin/internal/access"
-	"github.com/dunlindb/dunlin/internal/buckets"
-	"github.com/dunlindb/dunlin/internal/lastbackup"
-	"github.com/dunlindb/dunlin/internal/spread"
-	"github.com/dunlindb/dunlin/internal/staleness"
-	"github.com/dunlindb/dunlin/internal/watch"
+	"github.com/dunlindb/dunlin/internal/catalog/access"
+	"github.com/dunlindb/dunlin/internal/catalog/buckets"
+	"github.com/dunlindb/dunlin/internal/catalog/lastbackup"
+	"github.com/dunlindb/dunlin/internal/catalog/spread"
+	"github.com/dunlindb/dunlin/internal/kv/watch"
+	"github.com/dunlindb/dunlin/internal/model/staleness"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
 )

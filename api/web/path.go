@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/dunlindb/dunlin/internal/buckets"
+	"github.com/dunlindb/dunlin/internal/catalog/buckets"
 )
 
 // BucketOf reads and checks the variable {bucket} of the path.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/dunlindb/dunlin/internal/quorum"
+	"github.com/dunlindb/dunlin/internal/model/quorum"
 )
 
 // Replicas are the replicas of a key, among which r and w choose.

@@ -14,7 +14,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/access"
+	"github.com/dunlindb/dunlin/internal/catalog/access"
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/proof/testnode"
 )

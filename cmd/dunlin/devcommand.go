@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/dev"
-	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
 )
 
 // devCommandGrace is the time between SIGTERM and SIGKILL for the command of an interrupted dev.

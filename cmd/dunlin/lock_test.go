@@ -23,7 +23,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
-// lockTest runs dunlin lock as processes against a real node. internal/supervise tests signals and terminals.
+// lockTest runs dunlin lock as processes against a real node. internal/command/supervise tests signals and terminals.
 type lockTest struct {
 	*testing.T
 	url   string

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/supervise"
+	"github.com/dunlindb/dunlin/internal/command/supervise"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/stuck"
+	"github.com/dunlindb/dunlin/internal/command/stuck"
 )
 
 // changeFlags are those of every command that changes the members of a cluster.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
-	"github.com/dunlindb/dunlin/internal/budget"
+	"github.com/dunlindb/dunlin/internal/limits/budget"
 )
 
 const (

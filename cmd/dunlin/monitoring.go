@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/command/monitoring"
 	"github.com/dunlindb/dunlin/internal/config"
-	"github.com/dunlindb/dunlin/internal/monitoring"
 )
 
 // membersTimeout is how long monitoring waits for the list of members.

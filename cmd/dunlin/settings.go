@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/config"
-	"github.com/dunlindb/dunlin/internal/logqueue"
+	"github.com/dunlindb/dunlin/internal/observe/logqueue"
 )
 
 // stopAfterStdin bounds a stop that the end of stdin began.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/dunlindb/dunlin/internal/ailment"
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/dev/ailment"
 	"github.com/dunlindb/dunlin/internal/node"
 	"github.com/dunlindb/dunlin/internal/proof/torture"
 	"github.com/dunlindb/dunlin/internal/storage"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
-	"github.com/dunlindb/dunlin/internal/paxos"
+	"github.com/dunlindb/dunlin/internal/cluster/paxos"
 	"github.com/dunlindb/dunlin/ring"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
-	"github.com/dunlindb/dunlin/internal/paxos"
+	"github.com/dunlindb/dunlin/internal/cluster/paxos"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 	"github.com/dunlindb/dunlin/ring"

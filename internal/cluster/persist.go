@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
-	"github.com/dunlindb/dunlin/internal/paxos"
+	"github.com/dunlindb/dunlin/internal/cluster/paxos"
 	"github.com/dunlindb/dunlin/internal/wire"
 	"github.com/dunlindb/dunlin/ring"
 )

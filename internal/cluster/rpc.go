@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
-	"github.com/dunlindb/dunlin/internal/paxos"
+	"github.com/dunlindb/dunlin/internal/cluster/paxos"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )

@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
 	"github.com/dunlindb/dunlin/internal/dev/lab"
-	"github.com/dunlindb/dunlin/internal/fleet"
 )
 
 // Options describe a cluster. Errors name them by the flags of dunlin dev.

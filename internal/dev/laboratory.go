@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
 	"github.com/dunlindb/dunlin/internal/dev/lab"
-	"github.com/dunlindb/dunlin/internal/fleet"
 )
 
 // labNodes is the least number of nodes of a laboratory. Its steps need a majority and a minority.

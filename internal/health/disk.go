@@ -3,7 +3,7 @@ package health
 import (
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 )
 
 // The disk's times are counted in ticks, and not read from a clock. So a process that was frozen does not blame its disk.

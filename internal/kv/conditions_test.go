@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/session"
+	"github.com/dunlindb/dunlin/internal/model/session"
 )
 
 // The key has no value, so If-Match fails, in a session as without one.

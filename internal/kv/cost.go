@@ -5,7 +5,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/dunlindb/dunlin/internal/crdt"
+	"github.com/dunlindb/dunlin/internal/model/crdt"
 )
 
 // How many copies of its bytes a request holds at once, in records, messages and frames.

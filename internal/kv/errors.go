@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/dunlindb/dunlin/internal/crdt"
-	"github.com/dunlindb/dunlin/internal/register"
+	"github.com/dunlindb/dunlin/internal/model/crdt"
+	"github.com/dunlindb/dunlin/internal/model/register"
 )
 
 // After each error of this file, the attempt has stored nothing.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/buckets"
-	"github.com/dunlindb/dunlin/internal/crdt"
+	"github.com/dunlindb/dunlin/internal/catalog/buckets"
+	"github.com/dunlindb/dunlin/internal/model/crdt"
 )
 
 // The service has no coordinator and no registers, so a write that is not refused panics.

@@ -3,7 +3,7 @@ package kv
 import (
 	"context"
 
-	"github.com/dunlindb/dunlin/internal/session"
+	"github.com/dunlindb/dunlin/internal/model/session"
 )
 
 // lastWriter is the kind of bucket that shows only the value with the highest timestamp.

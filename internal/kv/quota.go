@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dunlindb/dunlin/internal/crdt"
-	"github.com/dunlindb/dunlin/internal/usage"
+	"github.com/dunlindb/dunlin/internal/model/crdt"
+	"github.com/dunlindb/dunlin/internal/observe/usage"
 	"github.com/dunlindb/dunlin/vclock"
 )
 

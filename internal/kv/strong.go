@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/coordinator"
-	"github.com/dunlindb/dunlin/internal/crdt"
-	"github.com/dunlindb/dunlin/internal/quorum"
-	"github.com/dunlindb/dunlin/internal/register"
-	"github.com/dunlindb/dunlin/internal/strong"
+	"github.com/dunlindb/dunlin/internal/kv/strong"
+	"github.com/dunlindb/dunlin/internal/model/crdt"
+	"github.com/dunlindb/dunlin/internal/model/quorum"
+	"github.com/dunlindb/dunlin/internal/model/register"
 	"github.com/dunlindb/dunlin/vclock"
 )
 

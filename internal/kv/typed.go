@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/dunlindb/dunlin/coordinator"
-	"github.com/dunlindb/dunlin/internal/crdt"
+	"github.com/dunlindb/dunlin/internal/model/crdt"
 	"github.com/dunlindb/dunlin/vclock"
 )
 

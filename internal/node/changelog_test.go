@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
-	"github.com/dunlindb/dunlin/internal/replica"
 )
 
 // settledLog waits until a node's log of bucket b has seen the end of a change, and owes nothing. It returns the whole log.

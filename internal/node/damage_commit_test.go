@@ -14,8 +14,8 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
-	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/dunlindb/dunlin/antientropy"
 	"github.com/dunlindb/dunlin/internal/cluster"
-	"github.com/dunlindb/dunlin/internal/events"
+	"github.com/dunlindb/dunlin/internal/observe/events"
 	"github.com/dunlindb/dunlin/ring"
 )
 

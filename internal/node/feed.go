@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/feed"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/kv/feed"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/vclock"
 )
 

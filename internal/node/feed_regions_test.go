@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
-	"github.com/dunlindb/dunlin/internal/replica"
 )
 
 // awaitPage asks for the copy's next page until the answer has the status, and is complete or names exactly the missing members.
@@ -30,7 +30,7 @@ func (c *feedCopy) awaitPage(t *testing.T, n *Node, status int, missing ...strin
 	})
 }
 
-// This is rule 14 of internal/feed/DESIGN.md. The region near has the nodes n1 and n2, and far has n3.
+// This is rule 14 of internal/kv/feed/DESIGN.md. The region near has the nodes n1 and n2, and far has n3.
 func TestFollowersInRegions(t *testing.T) {
 	t.Parallel()
 	var nodes []*Node

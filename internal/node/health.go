@@ -11,10 +11,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/dunlindb/dunlin/coordinator"
-	"github.com/dunlindb/dunlin/internal/events"
 	"github.com/dunlindb/dunlin/internal/health"
+	"github.com/dunlindb/dunlin/internal/kv/strong"
+	"github.com/dunlindb/dunlin/internal/observe/events"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/strong"
 	"github.com/dunlindb/dunlin/ring"
 )
 

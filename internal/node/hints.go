@@ -8,8 +8,8 @@ import (
 
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/hinted"
-	"github.com/dunlindb/dunlin/internal/lifecycle"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
+	"github.com/dunlindb/dunlin/internal/node/lifecycle"
 	"github.com/dunlindb/dunlin/internal/storage"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"

@@ -13,7 +13,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/certs"
 	"github.com/dunlindb/dunlin/internal/config"
-	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
 )
 
 // secure gives a node HTTPS, with files as dunlin cert makes them in dir.

@@ -5,9 +5,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/dunlindb/dunlin/internal/lastbackup"
+	"github.com/dunlindb/dunlin/internal/catalog/lastbackup"
+	"github.com/dunlindb/dunlin/internal/catalog/spread"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/spread"
 )
 
 // joinLastBackup loads the time of the last backup, and publishes it as a metric.

@@ -4,9 +4,9 @@ import (
 	"maps"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/lastdrop"
+	"github.com/dunlindb/dunlin/internal/catalog/lastdrop"
+	"github.com/dunlindb/dunlin/internal/catalog/spread"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/spread"
 )
 
 // joinLastDrop loads the times at which buckets were dropped, and the properties that drops have reset.

@@ -8,8 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/dunlindb/dunlin/internal/cluster"
+	"github.com/dunlindb/dunlin/internal/observe/vitals"
 	"github.com/dunlindb/dunlin/internal/transport"
-	"github.com/dunlindb/dunlin/internal/vitals"
 )
 
 // registerCluster publishes what the cluster counts, and whether this node is ready.

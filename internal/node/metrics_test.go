@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/dunlindb/dunlin/docs"
-	"github.com/dunlindb/dunlin/internal/monitoring"
+	"github.com/dunlindb/dunlin/internal/command/monitoring"
 )
 
 // metrics returns the labels of all of a running node's own metrics, by name, also of those that have no value yet.
@@ -41,7 +41,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for file, text := range map[string]string{"docs/dunlin-rules.yml": docs.AlertRules, "internal/monitoring/dashboard.json": monitoring.Dashboard} {
+	for file, text := range map[string]string{"docs/dunlin-rules.yml": docs.AlertRules, "internal/command/monitoring/dashboard.json": monitoring.Dashboard} {
 		for _, name := range regexp.MustCompile(`dunlin_\w+`).FindAllString(text, -1) {
 			if _, ok := found[strings.TrimSuffix(name, "_bucket")]; !ok {
 				t.Errorf("%s uses %s, which is no metric", file, name)

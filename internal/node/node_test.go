@@ -14,8 +14,8 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/config"
-	"github.com/dunlindb/dunlin/internal/fleet"
-	"github.com/dunlindb/dunlin/internal/lifecycle"
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
+	"github.com/dunlindb/dunlin/internal/node/lifecycle"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/dunlindb/dunlin/internal/cluster"
-	"github.com/dunlindb/dunlin/internal/lifecycle"
+	"github.com/dunlindb/dunlin/internal/node/lifecycle"
 	"github.com/dunlindb/dunlin/ring"
 )
 

@@ -5,10 +5,10 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/config"
+	"github.com/dunlindb/dunlin/internal/kv/strong"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/peer"
-	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
-	"github.com/dunlindb/dunlin/internal/strong"
 	"github.com/dunlindb/dunlin/vclock"
 )
 

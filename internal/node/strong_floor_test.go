@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
-	"github.com/dunlindb/dunlin/internal/replica"
 )
 
 // startStrong founds a cluster of one node with the strong bucket s.

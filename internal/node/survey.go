@@ -9,7 +9,7 @@ import (
 
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/health"
-	"github.com/dunlindb/dunlin/internal/survey"
+	"github.com/dunlindb/dunlin/internal/observe/survey"
 	"github.com/dunlindb/dunlin/ring"
 )
 

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/observe/survey"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
-	"github.com/dunlindb/dunlin/internal/survey"
 )
 
 // awaitSurvey takes surveys until one counts so many partitions, and the members hold so many keys together.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/dunlindb/dunlin/internal/replica"
-	"github.com/dunlindb/dunlin/internal/undelivered"
+	"github.com/dunlindb/dunlin/internal/kv/undelivered"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/ring"
 )
 

@@ -7,9 +7,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/dunlindb/dunlin/internal/events"
+	"github.com/dunlindb/dunlin/internal/observe/events"
+	"github.com/dunlindb/dunlin/internal/observe/usage"
 	"github.com/dunlindb/dunlin/internal/storage"
-	"github.com/dunlindb/dunlin/internal/usage"
 )
 
 // largestBuckets is how many buckets have metrics.

@@ -2,7 +2,7 @@ package node
 
 import (
 	"github.com/dunlindb/dunlin/api/server"
-	"github.com/dunlindb/dunlin/internal/watch"
+	"github.com/dunlindb/dunlin/internal/kv/watch"
 )
 
 // joinWatch builds the service for requests that wait for a change, and registers its endpoints.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 
 	"github.com/dunlindb/dunlin/vclock"
 )

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 
 	"github.com/google/go-cmp/cmp"
 

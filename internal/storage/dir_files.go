@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 )
 
 // writeFile replaces the file durably: whoever reads it, now or after a power cut, finds the old or the new

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 )
 
 const (

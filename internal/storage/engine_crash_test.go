@@ -7,8 +7,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/proof/dircopy"
-	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/vclock"
 )

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 )
 
 // Open reads only the ends of a table below level 0. Damage between them makes no key absent or corrupt, and ends the store.

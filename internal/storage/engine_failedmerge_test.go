@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/index"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 )
 
 // failNextTable has badger fail to make its next table: the name is taken. badger treats a failed open, truncate, mmap or msync alike.

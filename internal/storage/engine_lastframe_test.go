@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 )
 
 // wantValueOrDoubt checks that a key has a value, or that the store says that it may not.

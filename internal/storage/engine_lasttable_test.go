@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 )
 
 // The journal's directory cannot be synced once, when a young node enters its first round. The store refuses writes and is stopped. Its last table

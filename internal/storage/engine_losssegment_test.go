@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/index"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 	"github.com/dunlindb/dunlin/ring"
 )
 

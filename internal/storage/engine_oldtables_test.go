@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/index"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 )
 
 // Tables of format 1 have no position in the journal, so they need not overlap. If the first merge brings down only the oldest one and takes

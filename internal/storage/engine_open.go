@@ -6,8 +6,8 @@ import (
 	"math"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 )
 
 // prepare makes the directory ready for the index. It returns the path of the index's files, or "" if the index is in memory.

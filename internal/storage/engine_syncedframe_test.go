@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 )
 
 // A directory that was put back from an older copy holds fewer frames than were reported as synced. A start, clean or not, finds as many.

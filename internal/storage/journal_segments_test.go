@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
-	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 	"github.com/dunlindb/dunlin/vclock"
 )
 

@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 
 	"github.com/dunlindb/dunlin/vclock"
 )

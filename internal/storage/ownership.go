@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/index"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 )
 
 // ownership is the job that drops partitions, and gives buckets partitions of their own.

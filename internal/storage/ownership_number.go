@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 )
 
 // Number durably gives buckets partitions of their own: all that the names have, in their order, of which the first ones

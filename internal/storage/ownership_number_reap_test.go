@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 )
 
 // A bucket gets partitions of its own before each step of a reap round, with and without a kill right after. The round's messages have the earlier number.

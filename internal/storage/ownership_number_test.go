@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
-	"github.com/dunlindb/dunlin/internal/replica"
 
 	"github.com/dunlindb/dunlin/vclock"
 )

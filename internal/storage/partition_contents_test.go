@@ -8,9 +8,9 @@ import (
 	"time"
 	"unique"
 
-	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/vclock"
 )

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 )
 
 func checkMarks(tb testing.TB, s *Store, want map[int]replica.Mark) {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/crdt"
+	"github.com/dunlindb/dunlin/internal/model/crdt"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/internal/storage/sweep"
 	"github.com/dunlindb/dunlin/vclock"

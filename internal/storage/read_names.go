@@ -6,9 +6,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/dunlindb/dunlin/internal/index"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 	"github.com/dunlindb/dunlin/internal/storage/names"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 )

@@ -3,7 +3,7 @@ package storage
 import (
 	"sync"
 
-	"github.com/dunlindb/dunlin/internal/register"
+	"github.com/dunlindb/dunlin/internal/model/register"
 )
 
 // unsettled has the index keys of registers whose commit is under way, or has failed. Reads of a register are votes, so they must

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dunlindb/dunlin/internal/index"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/storage/changelog"
 	"github.com/dunlindb/dunlin/internal/storage/diskguard"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/internal/storage/sweep"
 	"github.com/dunlindb/dunlin/internal/wire"

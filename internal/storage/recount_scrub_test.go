@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 )
 
 // scrubAll checks the whole journal, and then partition 1.

@@ -3,7 +3,7 @@ package storage
 import (
 	"context"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/vclock"
 )
 

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/index"
-	"github.com/dunlindb/dunlin/internal/register"
+	"github.com/dunlindb/dunlin/internal/model/register"
 	"github.com/dunlindb/dunlin/internal/storage/agenda"
 	"github.com/dunlindb/dunlin/internal/storage/cache"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 	"github.com/dunlindb/dunlin/internal/wire"
 )

@@ -3,7 +3,7 @@ package storage
 import (
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 
 	"github.com/dunlindb/dunlin/vclock"
 )

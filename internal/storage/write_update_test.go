@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/crdt"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/crdt"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/vclock"
 )
 

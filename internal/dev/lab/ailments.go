@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/ailment"
+	"github.com/dunlindb/dunlin/internal/dev/ailment"
 )
 
 // maxOffset bounds how wrong a clock can be set: ten years.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
 )
 
 // viaPrefix begins the path of a request for one node: /lab/via/n2/kv/demo/key. A page cannot call the nodes itself, because

@@ -20,9 +20,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/ailment"
+	"github.com/dunlindb/dunlin/internal/dev/ailment"
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
 	"github.com/dunlindb/dunlin/internal/dev/links"
-	"github.com/dunlindb/dunlin/internal/fleet"
 )
 
 // confirmTimeout bounds the wait for nodes to confirm a table. A node that is later applies it all the same.

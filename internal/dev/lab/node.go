@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/ailment"
 	"github.com/dunlindb/dunlin/internal/cluster"
+	"github.com/dunlindb/dunlin/internal/dev/ailment"
 	"github.com/dunlindb/dunlin/internal/dev/links"
 	"github.com/dunlindb/dunlin/internal/node"
 	"github.com/dunlindb/dunlin/internal/storage"

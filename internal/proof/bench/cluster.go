@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
 	"github.com/dunlindb/dunlin/internal/proof/loadgen"
 )
 

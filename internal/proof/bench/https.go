@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/dunlindb/dunlin/internal/certs"
-	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
 )
 
 // dunlinHTTPS is dunlin with clients over TLS.

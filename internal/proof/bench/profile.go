@@ -55,7 +55,7 @@ var parts = []part{
 	{"badger: commit", []string{"github.com/dgraph-io/badger/v4.(*DB).doWrites", "github.com/dgraph-io/badger/v4.(*DB).writeRequests", "github.com/dgraph-io/badger/v4.(*Txn)", "github.com/dgraph-io/badger/v4.(*DB)"}},
 	{"clocks and digests", []string{"github.com/dunlindb/dunlin/vclock."}},
 	{"codec", []string{"github.com/dunlindb/dunlin/internal/wire."}},
-	{"storage", []string{"github.com/dunlindb/dunlin/internal/storage.", "github.com/dunlindb/dunlin/internal/index."}},
+	{"storage", []string{"github.com/dunlindb/dunlin/internal/storage.", "github.com/dunlindb/dunlin/internal/storage/index."}},
 	{"transport", []string{"github.com/dunlindb/dunlin/internal/transport."}},
 	{"coordinator", []string{"github.com/dunlindb/dunlin/coordinator.", "github.com/dunlindb/dunlin/internal/node."}},
 	{"metrics", []string{"github.com/prometheus/"}},

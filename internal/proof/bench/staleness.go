@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
 )
 
 const (

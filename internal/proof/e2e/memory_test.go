@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/api/apitest"
-	"github.com/dunlindb/dunlin/internal/budget"
-	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
+	"github.com/dunlindb/dunlin/internal/limits/budget"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
 )
 

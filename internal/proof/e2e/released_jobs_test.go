@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/bulk"
+	"github.com/dunlindb/dunlin/internal/command/bulk"
 )
 
 // jobRounds are the columns of the table, each with the nodes that run.

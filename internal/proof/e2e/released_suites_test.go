@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
 )
 
 // suite is some tests of the latest release. testdata/released/prepare.sh makes the trees and the programs in $WORK.

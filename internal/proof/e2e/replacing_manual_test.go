@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 )

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
 	"github.com/dunlindb/dunlin/internal/proof/checker"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
 )

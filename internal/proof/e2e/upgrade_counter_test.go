@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
-	"github.com/dunlindb/dunlin/internal/replica"
 	"github.com/dunlindb/dunlin/internal/storage"
 )
 
@@ -34,7 +34,7 @@ type settledCounter struct {
 
 // newSettledCounter makes two nodes apply the same increments, without any fault. The first node applies so many that the key drops
 // the early receipts. The second node then takes retries of those for new requests. The first node still remembers them, so its next
-// write voids the repeats (rules 10 and 16 in internal/crdt/DESIGN.md).
+// write voids the repeats (rules 10 and 16 in internal/model/crdt/DESIGN.md).
 func newSettledCounter(t *testing.T, nodes []*process) *settledCounter {
 	t.Helper()
 	setEverywhere(t, nodes, "settled", `{"type":"counter"}`)

@@ -44,7 +44,7 @@ func TestDashboardFitsGrafanasTypes(t *testing.T) {
 	types := cog.NewRuntime()
 	types.RegisterPanelcfgVariant(stat.VariantConfig())
 	types.RegisterPanelcfgVariant(timeseries.VariantConfig())
-	text, err := os.ReadFile("../../monitoring/dashboard.json")
+	text, err := os.ReadFile("../../command/monitoring/dashboard.json")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,92 +18,92 @@ const module = "github.com/dunlindb/dunlin"
 
 // floors says on which floor a package stands. A package imports only from lower floors, never a sibling.
 var floors = map[string]int{
-	"internal/wire":             0,
-	"internal/proof/checker":    0, // pure: judges histories
-	"internal/proof/dircopy":    0, // copies directories, whoever wrote them
-	"internal/proof/tier":       0, // which tests are wanted
-	"internal/proof/property":   1, // seeds rapid
-	"internal/proof/poll":       0, // how tests wait
-	"internal/proof/gossipnet":  0, // a network in memory
-	"internal/certs":            0, // certificates and their files
-	"client":                    0, // the public client: knows HTTP only
-	"internal/proof/loadgen":    0, // measures any server, ours over HTTP
-	"internal/version":          0,
-	"internal/events":           0,
-	"internal/vitals":           0,
-	"internal/budget":           0,
-	"internal/freeze":           0,
-	"internal/logqueue":         0,
-	"internal/ailment":          0, // faults that tests and the laboratory put into a node
-	"internal/proof/browser":    0, // in a module of its own
-	"internal/proof/openapi":    0, // in a module of its own
-	"internal/fleet":            0, // runs processes
-	"internal/supervise":        0, // runs a command under a lease
-	"internal/index":            0, // knows badger, and nothing of ours
-	"ring":                      1,
-	"vclock":                    1,
-	"docs":                      0, // embeds the alert rules
-	"internal/monitoring":       1,
-	"internal/proof/grafana":    0, // in a module of its own
-	"internal/admission":        1,
-	"internal/bulk":             1, // knows the cluster through client only
-	"internal/top":              1,
-	"internal/stuck":            1, // knows the cluster through client only
-	"internal/backup":           3,
-	"internal/paxos":            1,
-	"internal/staleness":        2, // pure: predicts
-	"internal/session":          2, // pure: what a client has seen
-	"internal/crdt":             2, // pure: values that merge by themselves
-	"internal/register":         2, // pure: one key of a strong bucket
-	"internal/recall":           2,
-	"internal/replica":          2, // what replicas hold and say: the words of the floors above
-	"internal/peer":             2, // what any protocol needs to call other nodes
-	"internal/quorum":           2, // pure: r and w
-	"internal/config":           3, // plain data
-	"internal/proof/peernet":    3, // a network in memory, for the tests of protocols
-	"internal/spread":           3,
-	"internal/survey":           3,
-	"internal/health":           3,
-	"internal/proof/testnet":    4, // for tests
-	"internal/storage":          3,
-	"internal/transport":        3,
-	"internal/cluster":          3,
-	"coordinator":               4,
-	"internal/buckets":          4,
-	"internal/lastbackup":       4,
-	"internal/usage":            4,
-	"internal/undelivered":      4,
-	"internal/lastdrop":         4,
-	"internal/access":           4,
-	"internal/strong":           4,
-	"hinted":                    4,
-	"antientropy":               4,
-	"internal/reaper":           4,
-	"internal/watch":            4,
-	"internal/lifecycle":        5,
-	"internal/kv":               5,
-	"internal/feed":             6,
-	"api":                       7,
-	"internal/node":             8,
-	"internal/proof/workload":   8, // knows HTTP only
-	"internal/proof/testnode":   9, // for tests
-	"internal/dev":              9, // its laboratory builds nodes with other links
-	"internal/proof/sim":        9,
-	"internal/proof/torture":    9,
-	"cmd/dunlin":                10,
-	"internal/proof/e2e":        11,
-	"internal/proof/house":      11,
-	"internal/proof/testlab":    10, // for tests
-	"internal/proof/clients":    11,
-	"internal/proof/matrix":     11,
-	"internal/proof/bench":      11, // measures programs, is none of the product
-	"internal/proof/bench/grpc": 11, // the same, in a module of its own
-	"packaging/kubernetes":      11, // tests of the manifest, in a module of its own
+	"internal/wire":               0,
+	"internal/proof/checker":      0, // pure: judges histories
+	"internal/proof/dircopy":      0, // copies directories, whoever wrote them
+	"internal/proof/tier":         0, // which tests are wanted
+	"internal/proof/property":     1, // seeds rapid
+	"internal/proof/poll":         0, // how tests wait
+	"internal/proof/gossipnet":    0, // a network in memory
+	"internal/certs":              0, // certificates and their files
+	"client":                      0, // the public client: knows HTTP only
+	"internal/proof/loadgen":      0, // measures any server, ours over HTTP
+	"internal/version":            0,
+	"internal/observe/events":     0,
+	"internal/observe/vitals":     0,
+	"internal/limits/budget":      0,
+	"internal/freeze":             0,
+	"internal/observe/logqueue":   0,
+	"internal/dev/ailment":        0, // faults that tests and the laboratory put into a node
+	"internal/proof/browser":      0, // in a module of its own
+	"internal/proof/openapi":      0, // in a module of its own
+	"internal/dev/fleet":          0, // runs processes
+	"internal/command/supervise":  0, // runs a command under a lease
+	"internal/storage/index":      0, // knows badger, and nothing of ours
+	"ring":                        1,
+	"vclock":                      1,
+	"docs":                        0, // embeds the alert rules
+	"internal/command/monitoring": 1,
+	"internal/proof/grafana":      0, // in a module of its own
+	"internal/limits/admission":   1,
+	"internal/command/bulk":       1, // knows the cluster through client only
+	"internal/observe/top":        1,
+	"internal/command/stuck":      1, // knows the cluster through client only
+	"internal/command/backup":     3,
+	"internal/cluster/paxos":      1,
+	"internal/model/staleness":    2, // pure: predicts
+	"internal/model/session":      2, // pure: what a client has seen
+	"internal/model/crdt":         2, // pure: values that merge by themselves
+	"internal/model/register":     2, // pure: one key of a strong bucket
+	"internal/model/recall":       2,
+	"internal/model/replica":      2, // what replicas hold and say: the words of the floors above
+	"internal/peer":               2, // what any protocol needs to call other nodes
+	"internal/model/quorum":       2, // pure: r and w
+	"internal/config":             3, // plain data
+	"internal/proof/peernet":      3, // a network in memory, for the tests of protocols
+	"internal/catalog/spread":     3,
+	"internal/observe/survey":     3,
+	"internal/health":             3,
+	"internal/proof/testnet":      4, // for tests
+	"internal/storage":            3,
+	"internal/transport":          3,
+	"internal/cluster":            3,
+	"coordinator":                 4,
+	"internal/catalog/buckets":    4,
+	"internal/catalog/lastbackup": 4,
+	"internal/observe/usage":      4,
+	"internal/kv/undelivered":     4,
+	"internal/catalog/lastdrop":   4,
+	"internal/catalog/access":     4,
+	"internal/kv/strong":          4,
+	"hinted":                      4,
+	"antientropy":                 4,
+	"internal/reaper":             4,
+	"internal/kv/watch":           4,
+	"internal/node/lifecycle":     5,
+	"internal/kv":                 5,
+	"internal/kv/feed":            6,
+	"api":                         7,
+	"internal/node":               8,
+	"internal/proof/workload":     8,  // knows HTTP only
+	"internal/proof/testnode":     10, // for tests
+	"internal/dev":                9,  // its laboratory builds nodes with other links
+	"internal/proof/sim":          9,
+	"internal/proof/torture":      10,
+	"cmd/dunlin":                  11,
+	"internal/proof/e2e":          11,
+	"internal/proof/house":        11,
+	"internal/proof/testlab":      10, // for tests
+	"internal/proof/clients":      11,
+	"internal/proof/matrix":       11,
+	"internal/proof/bench":        11, // measures programs, is none of the product
+	"internal/proof/bench/grpc":   11, // the same, in a module of its own
+	"packaging/kubernetes":        11, // tests of the manifest, in a module of its own
 }
 
 // split packages have packages in their directory. These stand on the same floor and may import each other, but not
 // the package above them.
-var split = []string{"api", "internal/storage", "internal/cluster", "internal/dev", "internal/backup"}
+var split = []string{"api", "internal/storage", "internal/cluster", "internal/dev", "internal/command/backup"}
 
 // whole returns the split package that pkg is a part of, or pkg itself.
 func whole(pkg string) string {
@@ -114,14 +114,14 @@ func whole(pkg string) string {
 }
 
 // protocols know disk, network and members only through interfaces of their own.
-var protocols = []string{"coordinator", "internal/buckets", "internal/access", "hinted", "antientropy", "internal/reaper", "internal/strong"}
+var protocols = []string{"coordinator", "internal/catalog/buckets", "internal/catalog/access", "hinted", "antientropy", "internal/reaper", "internal/kv/strong"}
 
 // adapted are the packages that a protocol must not import: internal/node connects them.
 var adapted = []string{"internal/storage", "internal/transport", "internal/cluster"}
 
 // owners are the only packages that may import a library, so that it can be replaced, and distrusted, in one place.
 var owners = map[string][]string{
-	"github.com/dgraph-io/badger":         {"internal/index"},
+	"github.com/dgraph-io/badger":         {"internal/storage/index"},
 	"github.com/hashicorp/memberlist":     {"internal/cluster", "internal/proof/gossipnet", "internal/dev/links"},
 	"github.com/gorilla/mux":              {"api"},
 	"github.com/vmihailenco/msgpack":      {"internal/wire"},
@@ -131,13 +131,13 @@ var owners = map[string][]string{
 	"github.com/vbauerster/cupwriter":     {"cmd/dunlin"},
 	"github.com/HdrHistogram":             {"internal/proof/loadgen"},
 	"github.com/wcharczuk/go-chart":       {"internal/proof/loadgen", "internal/proof/bench"},
-	"github.com/minio":                    {"internal/backup/s3"},
+	"github.com/minio":                    {"internal/command/backup/s3"},
 	"go.yaml.in/yaml":                     {"api/openapi", "internal/config"},
-	"github.com/prometheus/client_golang": {"api", "api/admin", "api/apitest", "coordinator", "hinted", "antientropy", "internal/reaper", "internal/strong", "internal/watch", "internal/feed", "internal/storage", "internal/node"},
+	"github.com/prometheus/client_golang": {"api", "api/admin", "api/apitest", "coordinator", "hinted", "antientropy", "internal/reaper", "internal/kv/strong", "internal/kv/watch", "internal/kv/feed", "internal/storage", "internal/node"},
 }
 
 // pure packages know no network, no disk and no randomness of their own.
-var pure = []string{"internal/cluster/epochs", "ring", "vclock", "internal/replica", "internal/quorum", "internal/staleness", "internal/session", "internal/crdt", "internal/paxos", "internal/wire", "internal/proof/checker"}
+var pure = []string{"internal/cluster/epochs", "ring", "vclock", "internal/model/replica", "internal/model/quorum", "internal/model/staleness", "internal/model/session", "internal/model/crdt", "internal/cluster/paxos", "internal/wire", "internal/proof/checker"}
 
 const (
 	maxLines     = 600

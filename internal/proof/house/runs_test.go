@@ -24,18 +24,18 @@ var notTests = []string{"TestMain", "TestHunt", "TestIdleClients", "TestSeed", "
 
 // skipping lists the files that may skip a test without package tier. A stage of the release run has what each of them needs.
 var skipping = []string{
-	"api/credentials_test.go",                   // one input of the fuzzer
-	"api/server/idle_test.go",                   // open files
-	"cmd/dunlin/kvcondition_test.go",            // jq
-	"internal/backup/file_test.go",              // /dev/full
-	"internal/fleet/lab_linux_test.go",          // root
-	"internal/node/watch_test.go",               // open files
-	"internal/proof/clients/main_test.go",       // DUNLIN_REQUIRE
-	"internal/proof/e2e/harness_test.go",        // DUNLIN_REQUIRE
-	"internal/proof/e2e/torture_test.go",        // Linux
-	"internal/storage/dir_test.go",              // a user who is not root
-	"internal/supervise/terminal_linux_test.go", // bash
-	"packaging/kubernetes/story_test.go",        // DUNLIN_REQUIRE
+	"api/credentials_test.go",                           // one input of the fuzzer
+	"api/server/idle_test.go",                           // open files
+	"cmd/dunlin/kvcondition_test.go",                    // jq
+	"internal/command/backup/file_test.go",              // /dev/full
+	"internal/dev/fleet/lab_linux_test.go",              // root
+	"internal/node/watch_test.go",                       // open files
+	"internal/proof/clients/main_test.go",               // DUNLIN_REQUIRE
+	"internal/proof/e2e/harness_test.go",                // DUNLIN_REQUIRE
+	"internal/proof/e2e/torture_test.go",                // Linux
+	"internal/storage/dir_test.go",                      // a user who is not root
+	"internal/command/supervise/terminal_linux_test.go", // bash
+	"packaging/kubernetes/story_test.go",                // DUNLIN_REQUIRE
 }
 
 var (

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/fleet"
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/internal/proof/testlab"
 )

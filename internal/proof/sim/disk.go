@@ -12,9 +12,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/dunlindb/dunlin/internal/index"
 	"github.com/dunlindb/dunlin/internal/proof/dircopy"
 	"github.com/dunlindb/dunlin/internal/storage"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 	"github.com/dunlindb/dunlin/ring"
 )
 

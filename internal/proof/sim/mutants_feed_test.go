@@ -1,6 +1,6 @@
 package sim
 
-// feedRules are bugs in the following of a bucket. The number in a name is that of a rule in internal/feed/DESIGN.md.
+// feedRules are bugs in the following of a bucket. The number in a name is that of a rule in internal/kv/feed/DESIGN.md.
 var feedRules = proofs{
 	{mutant{
 		"feed-01-merges-unlogged", "a copy that comes by a hint or a repair makes no entry",
@@ -18,23 +18,23 @@ var feedRules = proofs{
 		"	if err := func() error {\nif PLANTED {\nreturn nil\n}\nreturn s.awaitSettled(ctx)\n}(); err != nil {",
 	}, "internal/storage TestScanWaitsUntilReadsShowItsEntries"}, {mutant{
 		"feed-04-read-one", "a page reads its keys from one replica",
-		"internal/feed/view.go", "	v.read = kv.ReadOptions{R:", "if PLANTED {\nlevel = 1\n}\nv.read = kv.ReadOptions{R:",
-	}, "internal/feed TestEachKeyIsReadOnceFromAMajority"}, {mutant{
+		"internal/kv/feed/view.go", "	v.read = kv.ReadOptions{R:", "if PLANTED {\nlevel = 1\n}\nv.read = kv.ReadOptions{R:",
+	}, "internal/kv/feed TestEachKeyIsReadOnceFromAMajority"}, {mutant{
 		"feed-04-passes-unread", "a position passes keys that did not fit the page",
-		"internal/feed/page.go", "return !read[e.Key] }); i >= 0 {", "return !read[e.Key] }); i >= 0 && !PLANTED {",
-	}, "internal/feed TestNoPositionPassesAnUnreadKey"}, {mutant{
+		"internal/kv/feed/page.go", "return !read[e.Key] }); i >= 0 {", "return !read[e.Key] }); i >= 0 && !PLANTED {",
+	}, "internal/kv/feed TestNoPositionPassesAnUnreadKey"}, {mutant{
 		"feed-05-silent-forgotten", "a silent member loses its position",
-		"internal/feed/page.go", "		if sc.err != nil {\n",
+		"internal/kv/feed/page.go", "		if sc.err != nil {\n",
 		"if sc.err != nil {\nif PLANTED {\ndelete(r.cursor.positions, memberTag(sc.member.ID))\n}\n",
-	}, "internal/feed TestASilentMemberKeepsItsPosition"}, {mutant{
+	}, "internal/kv/feed TestASilentMemberKeepsItsPosition"}, {mutant{
 		"feed-06-ends-after-listing", "a cursor takes the ends of the logs when its listing has ended",
-		"internal/feed/page.go", "r.cursor.after, r.cursor.stage = \"\", catchingUp",
+		"internal/kv/feed/page.go", "r.cursor.after, r.cursor.stage = \"\", catchingUp",
 		"if PLANTED {\n_ = r.begin(ctx)\n}\nr.cursor.after, r.cursor.stage = \"\", catchingUp",
-	}, "internal/feed TestWritesDuringTheListingAreNotLost"}, {mutant{
+	}, "internal/kv/feed TestWritesDuringTheListingAreNotLost"}, {mutant{
 		"feed-06-exact-clocks", "a member without a position is read from the cursor's birth on",
-		"internal/feed/scan.go", "	if r.cursor.born != 0 {",
+		"internal/kv/feed/scan.go", "	if r.cursor.born != 0 {",
 		"if PLANTED {\nq.Since = 1000 * r.cursor.born\n} else if r.cursor.born != 0 {",
-	}, "internal/feed TestAMemberWithoutAPositionIsReadFromBeforeTheBirth"}, {mutant{
+	}, "internal/kv/feed TestAMemberWithoutAPositionIsReadFromBeforeTheBirth"}, {mutant{
 		"feed-06-late-horizon", "a log that began after a cursor's birth answers it",
 		"internal/storage/changelog/head.go", "!placed && h.HorizonTime != 0", "!placed && h.HorizonTime != 0 && !PLANTED",
 	}, "internal/storage TestTrimmingOfLog"}, {mutant{
@@ -85,20 +85,20 @@ var feedRules = proofs{
 		"internal/storage/changelog/members.go", "s.Single != 0 && s.Single < oldest", "s.Single != 0 && s.Single < oldest && !PLANTED",
 	}, "internal/storage TestTwoLossesEndACursor"}, {mutant{
 		"feed-13-whole-in-debt", "a page is whole although a member has entries to repeat",
-		"internal/feed/page.go", "&& !sc.Owes &&", "&& (!sc.Owes || PLANTED) &&",
-	}, "internal/feed TestOnlyAWholePageRenewsTheEpoch"}, {mutant{
+		"internal/kv/feed/page.go", "&& !sc.Owes &&", "&& (!sc.Owes || PLANTED) &&",
+	}, "internal/kv/feed TestOnlyAWholePageRenewsTheEpoch"}, {mutant{
 		"feed-13-complete-too-soon", "a page is complete although members are silent",
-		"internal/feed/page.go", "whole := len(r.page.Missing) == 0", "whole := len(r.page.Missing) == 0 || PLANTED",
-	}, "internal/feed TestOnlyAWholePageRenewsTheEpoch"}, {mutant{
+		"internal/kv/feed/page.go", "whole := len(r.page.Missing) == 0", "whole := len(r.page.Missing) == 0 || PLANTED",
+	}, "internal/kv/feed TestOnlyAWholePageRenewsTheEpoch"}, {mutant{
 		"feed-13-complete-in-change", "a page is complete while members change",
-		"internal/feed/page.go", "whole && oldest == newest", "whole && (oldest == newest || PLANTED)",
-	}, "internal/feed TestOnlyAWholePageRenewsTheEpoch"}, {mutant{
+		"internal/kv/feed/page.go", "whole && oldest == newest", "whole && (oldest == newest || PLANTED)",
+	}, "internal/kv/feed TestOnlyAWholePageRenewsTheEpoch"}, {mutant{
 		"feed-14-region-without-copies", "a region that lacks copies in a live epoch answers",
-		"internal/feed/view.go", "!slices.Contains(r.Regions(), v.region)", "!slices.Contains(r.Regions(), v.region) && !PLANTED",
-	}, "internal/feed TestAFollowerStaysInItsRegion"}, {mutant{
+		"internal/kv/feed/view.go", "!slices.Contains(r.Regions(), v.region)", "!slices.Contains(r.Regions(), v.region) && !PLANTED",
+	}, "internal/kv/feed TestAFollowerStaysInItsRegion"}, {mutant{
 		"feed-14-any-region", "a cursor of another region is accepted",
-		"internal/feed/view.go", "c.origin != v.origin(c.kind)", "c.origin != v.origin(c.kind) && !PLANTED",
-	}, "internal/feed TestAFollowerStaysInItsRegion"}, {mutant{
+		"internal/kv/feed/view.go", "c.origin != v.origin(c.kind)", "c.origin != v.origin(c.kind) && !PLANTED",
+	}, "internal/kv/feed TestAFollowerStaysInItsRegion"}, {mutant{
 		"feed-14-dropped-region", "a dropped region's logs go on",
 		"internal/storage/changelog/members.go", "h.Late || p.Absent", "h.Late || p.Absent && !PLANTED",
 	}, "internal/storage TestLateLogBeginsAnewWhenTheChangeHasEnded"}, {mutant{
@@ -109,21 +109,21 @@ var feedRules = proofs{
 		"internal/storage/changelog/walk.go", "a.Walk.Pass == 0 ||", "PLANTED || a.Walk.Pass == 0 ||",
 	}, "internal/storage TestEveryExpiryIsLoggedOnTime"}, {mutant{
 		"feed-15-slow-clock", "a node with a slow clock spends the entry of an expiry on the value",
-		"internal/feed/page.go", "err == nil && showsExpired(", "err == nil && !PLANTED && showsExpired(",
-	}, "internal/feed TestANodeWithASlowClockReportsAnExpiry"}, {mutant{
+		"internal/kv/feed/page.go", "err == nil && showsExpired(", "err == nil && !PLANTED && showsExpired(",
+	}, "internal/kv/feed TestANodeWithASlowClockReportsAnExpiry"}, {mutant{
 		"feed-15-reaping-unlogged", "the reaping of an expired value makes no entry",
 		"internal/storage/reap_remove.go",
 		"return pruned || e.old.header.Life.Expiry == 0", "return PLANTED || pruned || e.old.header.Life.Expiry == 0",
 	}, "internal/storage TestReapingOfAnExpiredValueIsLogged"}, {mutant{
 		"feed-16-no-watch", "a scan leaves no watch",
-		"internal/feed/scan.go", "	if q.watch {", "	if q.watch && !PLANTED {",
-	}, "internal/feed TestAnEntryWakesAFollower"}, {mutant{
+		"internal/kv/feed/scan.go", "	if q.watch {", "	if q.watch && !PLANTED {",
+	}, "internal/kv/feed TestAnEntryWakesAFollower"}, {mutant{
 		"feed-17-damage-stops", "an unreadable only copy stops the feed",
-		"internal/feed/page.go", "ok && q.Damaged", "ok && q.Damaged && !PLANTED",
-	}, "internal/feed TestAnUnreadableOnlyCopyIsAnEvent"}, {mutant{
+		"internal/kv/feed/page.go", "ok && q.Damaged", "ok && q.Damaged && !PLANTED",
+	}, "internal/kv/feed TestAnUnreadableOnlyCopyIsAnEvent"}, {mutant{
 		"feed-18-stream-repeats", "a stream repeats states",
-		"internal/feed/repeats.go", "!known || last != state", "PLANTED || !known || last != state",
-	}, "internal/feed TestRepeatsAreDropped"}, {mutant{
+		"internal/kv/feed/repeats.go", "!known || last != state", "PLANTED || !known || last != state",
+	}, "internal/kv/feed TestRepeatsAreDropped"}, {mutant{
 		"feed-18-stream-remembers", "after a reset, a stream drops the states that it had sent before",
 		"api/events.go", "\ta.forgetRepeats(&repeats)", "if !PLANTED {\na.forgetRepeats(&repeats)\n}",
 	}, "api TestAStreamDropsRepeatsAndBeginsAnew"}, {mutant{
@@ -137,11 +137,11 @@ var feedRules = proofs{
 		"internal/storage/changelog/scan.go", "	if q.Pin {", "	if q.Pin && !PLANTED {",
 	}, "internal/storage TestAPinKeepsThePresentEntries"}, {mutant{
 		"feed-19-unpinned-end", "a catch-up ends at a number that the member has not pinned",
-		"internal/feed/catchup.go", "&& page.Pinned:", "&& (page.Pinned || PLANTED):",
-	}, "internal/feed TestTheEndOfACatchUpNamesItsExceptions"}, {mutant{
+		"internal/kv/feed/catchup.go", "&& page.Pinned:", "&& (page.Pinned || PLANTED):",
+	}, "internal/kv/feed TestTheEndOfACatchUpNamesItsExceptions"}, {mutant{
 		"feed-20-stale-end", "entries that were read ahead pass for the end of a log",
-		"internal/feed/slow.go", "page.Entries[first:], true, false", "page.Entries[first:], page.More || !PLANTED, false",
-	}, "internal/feed TestEntriesThatWereReadAheadMakeNoPageComplete"},
+		"internal/kv/feed/slow.go", "page.Entries[first:], true, false", "page.Entries[first:], page.More || !PLANTED, false",
+	}, "internal/kv/feed TestEntriesThatWereReadAheadMakeNoPageComplete"},
 }
 
 // feedMutants show that the followers in random schedules find what they judge.

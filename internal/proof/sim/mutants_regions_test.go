@@ -4,13 +4,13 @@ package sim
 var regionMutants = []mutant{
 	{
 		"region-counts-far", "far primaries count for a local write",
-		"internal/quorum/write.go", "		if q.Goal != (Goal{}) {", "		if w == Local && PLANTED {\n			q.Among = FirstSlots(len(all))\n		}\n		if q.Goal != (Goal{}) {",
+		"internal/model/quorum/write.go", "		if q.Goal != (Goal{}) {", "		if w == Local && PLANTED {\n			q.Among = FirstSlots(len(all))\n		}\n		if q.Goal != (Goal{}) {",
 	}, {
 		"region-each-is-local", "w=each waits for one region",
-		"internal/quorum/origin.go", `case level == Each || o.region == "":`, `case level == Each && !PLANTED || o.region == "":`,
+		"internal/model/quorum/origin.go", `case level == Each || o.region == "":`, `case level == Each && !PLANTED || o.region == "":`,
 	}, {
 		"region-reads-far", "a local read asks far primaries when near ones fail",
-		"internal/quorum/read.go", "Count(pr, len(q.Primaries))\n", "Count(pr, len(q.Primaries))\n	if PLANTED {\n		q.Region, q.Primaries = \"\", rg.Primaries(p)\n	}\n",
+		"internal/model/quorum/read.go", "Count(pr, len(q.Primaries))\n", "Count(pr, len(q.Primaries))\n	if PLANTED {\n		q.Region, q.Primaries = \"\", rg.Primaries(p)\n	}\n",
 	}, {
 		"region-drop-unfilled", "nobody takes over what only a dropped region holds",
 		"ring/region.go", "	return slices.ContainsFunc(older.regions, func(", "	return !PLANTED && slices.ContainsFunc(older.regions, func(",

@@ -7,10 +7,10 @@ const removals = "internal/proof/sim TestRemovalsAcrossACut"
 var typedRules = proofs{
 	{mutant{
 		"typed-stranded-returns", "a removal leaves the entries of an attempt that it has not seen",
-		"internal/crdt/stranded.go", "	if len(s.entries) == 0 {", "	if len(s.entries) == 0 || PLANTED {",
+		"internal/model/crdt/stranded.go", "	if len(s.entries) == 0 {", "	if len(s.entries) == 0 || PLANTED {",
 	}, removals}, {mutant{
 		"typed-stranded-key", "an attempt that a DELETE has not seen brings the key back, empty",
-		"internal/crdt/stranded.go", "slices.ContainsFunc(p.state.rows, addsWrite)",
+		"internal/model/crdt/stranded.go", "slices.ContainsFunc(p.state.rows, addsWrite)",
 		"(PLANTED || slices.ContainsFunc(p.state.rows, addsWrite))",
 	}, removals}, {mutant{
 		"typed-removal-unread", "a removal goes on although its read has failed",

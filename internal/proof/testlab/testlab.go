@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/dunlindb/dunlin/internal/dev/fleet"
 	"github.com/dunlindb/dunlin/internal/dev/lab"
-	"github.com/dunlindb/dunlin/internal/fleet"
 )
 
 // Cluster is the nodes n1, n2 and so on. They are killed when the test ends.

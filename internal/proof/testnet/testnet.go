@@ -1,4 +1,4 @@
-// Package testnet has disks and members on a peernet.Network, for tests of what nodes keep with internal/spread.
+// Package testnet has disks and members on a peernet.Network, for tests of what nodes keep with internal/catalog/spread.
 package testnet
 
 import (
@@ -9,9 +9,9 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/dunlindb/dunlin/internal/catalog/spread"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/proof/peernet"
-	"github.com/dunlindb/dunlin/internal/spread"
 	"github.com/dunlindb/dunlin/ring"
 )
 

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/ailment"
+	"github.com/dunlindb/dunlin/internal/dev/ailment"
 	"github.com/dunlindb/dunlin/internal/proof/checker"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 )
 
 // The tests of the rules need a store, and are in package storage.

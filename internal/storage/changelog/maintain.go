@@ -7,7 +7,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 )
 
 const (

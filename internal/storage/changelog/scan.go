@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"context"
 
-	"github.com/dunlindb/dunlin/internal/index"
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 )
 
 // A scan ends when it has looked at scanEntries, or has scanBytes of keys.

@@ -3,7 +3,7 @@ package changelog
 import (
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/replica"
+	"github.com/dunlindb/dunlin/internal/model/replica"
 )
 
 // walkSlack is how long before a log's beginning an expiry still gets an entry. A follower's node may be behind by some seconds.

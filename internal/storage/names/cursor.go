@@ -3,7 +3,7 @@ package names
 import (
 	"bytes"
 
-	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 )
 
 // Range selects keys of a bucket.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/index"
+	"github.com/dunlindb/dunlin/internal/storage/index"
 	"github.com/dunlindb/dunlin/internal/storage/record"
 )
 
