@@ -62,6 +62,7 @@
 //
 // # Parts
 //
+// Package index keeps small values in the order of their keys, on badger, and changelog notes changed keys for followers.
 // Package record encodes a record, cache keeps recently used records in memory, and diskguard refuses writes before the disk is full.
 // Package names orders a bucket's keys for listings, and seen rules out keys that the store cannot have.
 // Package agenda remembers where work is due, and sweep decides what a record may lose.

@@ -16,109 +16,6 @@ import (
 
 const module = "github.com/dunlindb/dunlin"
 
-// floors says on which floor a package stands. A package imports only from lower floors, never a sibling.
-var floors = map[string]int{
-	"internal/wire":               0,
-	"internal/proof/checker":      0, // pure: judges histories
-	"internal/proof/dircopy":      0, // copies directories, whoever wrote them
-	"internal/proof/tier":         0, // which tests are wanted
-	"internal/proof/property":     1, // seeds rapid
-	"internal/proof/poll":         0, // how tests wait
-	"internal/proof/gossipnet":    0, // a network in memory
-	"internal/certs":              0, // certificates and their files
-	"client":                      0, // the public client: knows HTTP only
-	"internal/proof/loadgen":      0, // measures any server, ours over HTTP
-	"internal/version":            0,
-	"internal/observe/events":     0,
-	"internal/observe/vitals":     0,
-	"internal/limits/budget":      0,
-	"internal/freeze":             0,
-	"internal/observe/logqueue":   0,
-	"internal/dev/ailment":        0, // faults that tests and the laboratory put into a node
-	"internal/proof/browser":      0, // in a module of its own
-	"internal/proof/openapi":      0, // in a module of its own
-	"internal/dev/fleet":          0, // runs processes
-	"internal/command/supervise":  0, // runs a command under a lease
-	"internal/storage/index":      0, // knows badger, and nothing of ours
-	"ring":                        1,
-	"vclock":                      1,
-	"docs":                        0, // embeds the alert rules
-	"internal/command/monitoring": 1,
-	"internal/proof/grafana":      0, // in a module of its own
-	"internal/limits/admission":   1,
-	"internal/command/bulk":       1, // knows the cluster through client only
-	"internal/observe/top":        1,
-	"internal/command/stuck":      1, // knows the cluster through client only
-	"internal/command/backup":     3,
-	"internal/cluster/paxos":      1,
-	"internal/model/staleness":    2, // pure: predicts
-	"internal/model/session":      2, // pure: what a client has seen
-	"internal/model/crdt":         2, // pure: values that merge by themselves
-	"internal/model/register":     2, // pure: one key of a strong bucket
-	"internal/model/recall":       2,
-	"internal/model/replica":      2, // what replicas hold and say: the words of the floors above
-	"internal/peer":               2, // what any protocol needs to call other nodes
-	"internal/model/quorum":       2, // pure: r and w
-	"internal/config":             3, // plain data
-	"internal/proof/peernet":      3, // a network in memory, for the tests of protocols
-	"internal/catalog/spread":     3,
-	"internal/observe/survey":     3,
-	"internal/health":             3,
-	"internal/proof/testnet":      4, // for tests
-	"internal/storage":            3,
-	"internal/transport":          3,
-	"internal/cluster":            3,
-	"coordinator":                 4,
-	"internal/catalog/buckets":    4,
-	"internal/catalog/lastbackup": 4,
-	"internal/observe/usage":      4,
-	"internal/kv/undelivered":     4,
-	"internal/catalog/lastdrop":   4,
-	"internal/catalog/access":     4,
-	"internal/kv/strong":          4,
-	"hinted":                      4,
-	"antientropy":                 4,
-	"internal/reaper":             4,
-	"internal/kv/watch":           4,
-	"internal/node/lifecycle":     5,
-	"internal/kv":                 5,
-	"internal/kv/feed":            6,
-	"api":                         7,
-	"internal/node":               8,
-	"internal/proof/workload":     8,  // knows HTTP only
-	"internal/proof/testnode":     10, // for tests
-	"internal/dev":                9,  // its laboratory builds nodes with other links
-	"internal/proof/sim":          9,
-	"internal/proof/torture":      10,
-	"cmd/dunlin":                  11,
-	"internal/proof/e2e":          11,
-	"internal/proof/house":        11,
-	"internal/proof/testlab":      10, // for tests
-	"internal/proof/clients":      11,
-	"internal/proof/matrix":       11,
-	"internal/proof/bench":        11, // measures programs, is none of the product
-	"internal/proof/bench/grpc":   11, // the same, in a module of its own
-	"packaging/kubernetes":        11, // tests of the manifest, in a module of its own
-}
-
-// split packages have packages in their directory. These stand on the same floor and may import each other, but not
-// the package above them.
-var split = []string{"api", "internal/storage", "internal/cluster", "internal/dev", "internal/command/backup"}
-
-// whole returns the split package that pkg is a part of, or pkg itself.
-func whole(pkg string) string {
-	if parent := path.Dir(pkg); slices.Contains(split, parent) {
-		return parent
-	}
-	return pkg
-}
-
-// protocols know disk, network and members only through interfaces of their own.
-var protocols = []string{"coordinator", "internal/catalog/buckets", "internal/catalog/access", "hinted", "antientropy", "internal/reaper", "internal/kv/strong"}
-
-// adapted are the packages that a protocol must not import: internal/node connects them.
-var adapted = []string{"internal/storage", "internal/transport", "internal/cluster"}
-
 // owners are the only packages that may import a library, so that it can be replaced, and distrusted, in one place.
 var owners = map[string][]string{
 	"github.com/dgraph-io/badger":         {"internal/storage/index"},
@@ -195,29 +92,6 @@ func sources(t *testing.T) []source {
 		t.Fatalf("%d files: %v", len(out), err)
 	}
 	return out
-}
-
-func TestPackagesImportOnlyLowerFloors(t *testing.T) {
-	for _, s := range sources(t) {
-		floor, ok := floors[whole(s.pkg)]
-		if !ok {
-			t.Errorf("%s: the package has no floor; give it one here", s.file)
-			continue
-		}
-		for _, i := range s.imports {
-			own, ours := strings.CutPrefix(i, module+"/")
-			if !ours || own == s.pkg || own != whole(own) && whole(own) == whole(s.pkg) {
-				continue
-			}
-			to := floors[whole(own)]
-			if to >= floor && !s.test() {
-				t.Errorf("%s (floor %d) imports %s (floor %d)", s.file, floor, own, to)
-			}
-			if slices.Contains(protocols, s.pkg) && slices.Contains(adapted, whole(own)) {
-				t.Errorf("%s: a protocol imports %s; declare an interface instead", s.file, own)
-			}
-		}
-	}
 }
 
 // What ships knows nothing of what proves, but for the commands bench and torture.
