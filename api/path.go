@@ -6,7 +6,6 @@ import (
 	"net/url"
 
 	"github.com/dunlindb/dunlin/api/web"
-	"github.com/dunlindb/dunlin/internal/catalog/buckets"
 	"github.com/dunlindb/dunlin/internal/kv"
 )
 
@@ -44,9 +43,7 @@ func (a *api) target(bucket, key string) (target, *web.Problem) {
 	}
 	t.Ring, t.replicas = e.Reading(), replicasOf(e, bucket, a.deps.Self)
 	if t.Strong = e.Base().Strong(bucket); t.Strong {
-		own := t.Props
-		t.Props = buckets.Properties{R: "quorum", W: "quorum", TTL: own.TTL, Session: own.Session, Changes: own.Changes} // it ignores the others
-		t.Props.MaxSize = own.MaxSize
+		t.Props = t.Props.OfStrong()
 	} else if e.Newest().Strong(bucket) {
 		return t, web.NewProblem(http.StatusServiceUnavailable, "not-ready", "the bucket is becoming strong, which needs every member; /cluster/transfers shows whom it waits for")
 	}

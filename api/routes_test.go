@@ -109,7 +109,11 @@ func TestEveryPropertyIsServed(t *testing.T) {
 	if want := properties.NumField() + 1; len(shown) != want { // Version is not shown, the names of the bucket and n are
 		t.Errorf("the answer has %d members, want %d: %s", len(shown), want, answer)
 	}
+	refusal := w.want(400, "PUT", "/buckets/b", `{"x":1}`).Body.String()
 	for name := range shown {
+		if name != "bucket" && !strings.Contains(refusal, " "+name) {
+			t.Errorf("the refusal of an unknown property does not list %s: %s", name, refusal)
+		}
 		if name != "bucket" && !describes(t, "Bucket properties", name) {
 			t.Errorf("docs/http.md does not say what the property %s means", name)
 		}

@@ -105,6 +105,29 @@ func TestEveryPropertyIsStored(t *testing.T) {
 	}
 }
 
+// A row that lacks one of these would stop a member with an older program, or hide the property from digests.
+func TestEveryPropertyHasAWholeRow(t *testing.T) {
+	if n := reflect.TypeFor[Patch]().NumField(); n != len(properties) {
+		t.Errorf("Patch has %d fields, and the table has %d rows", n, len(properties))
+	}
+	first := slices.IndexFunc(properties, func(x property) bool { return x.name == "changes" }) // earlier rows have no prefix
+	for i := first; i < len(properties); i++ {
+		x := properties[i]
+		if want := properties[i-1].format + 1; x.format != want {
+			t.Errorf("%s has the format %d, want %d", x.name, x.format, want)
+		}
+		for _, earlier := range properties[:i] { // the first rows have empty values
+			if x.feature == earlier.feature || x.tag == earlier.tag || x.prefix == earlier.prefix {
+				t.Errorf("%s needs a feature, a tag and a prefix of its own", x.name)
+				break
+			}
+		}
+		if strings.HasPrefix(x.prefix, metaPrefix) {
+			t.Errorf("the prefix of %s begins with %s, where older programs look", x.name, metaPrefix)
+		}
+	}
+}
+
 // Nodes of the first releases read only the first version. A later one would lose a property here.
 func TestRecordsOfOtherVersions(t *testing.T) {
 	plain := record{"b", Properties{R: "1", Version: Version{Stamp: 1, Node: ring.NodeID{1}}}}

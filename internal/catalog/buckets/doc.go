@@ -4,6 +4,8 @@
 // Every node holds all properties (internal/catalog/spread). The newest version of a bucket's properties wins: a hybrid-clock stamp, the
 // node's id breaks ties.
 //
+// One table in properties.go describes each property. Patches, records, digests and the rules for older programs follow that table.
+//
 // The number of replicas is no property here: it belongs to the layout, since changing it under live quorums would
 // let reads miss acknowledged writes.
 //

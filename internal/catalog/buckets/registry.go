@@ -6,12 +6,10 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/catalog/spread"
-	"github.com/dunlindb/dunlin/internal/model/quorum"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 	"github.com/dunlindb/dunlin/vclock"
@@ -46,54 +44,10 @@ type Deps struct {
 	Sick func(ring.NodeID) bool
 }
 
-// Feature is a property, or a value of one, that older programs cannot read.
-type Feature string
-
-// The features.
-const (
-	Sessions      Feature = "session"
-	Types         Feature = "type"
-	Feeds         Feature = "changes"
-	Regions       Feature = "regions" // the values local and each of r and w
-	StrictQuorums Feature = "sloppy"
-	Quotas        Feature = "max_size"
-)
-
 func (d Deps) sick(member ring.NodeID) bool { return d.Sick != nil && d.Sick(member) }
 
-func (d Deps) lacking(f Feature) []ring.NodeID {
-	if d.Lacking == nil {
-		return nil
-	}
-	return d.Lacking(f)
-}
-
-func (d Deps) outdated(f Feature, member ring.NodeID) bool {
-	return d.Outdated != nil && slices.Contains(d.Outdated(f), member)
-}
-
-// require returns an *InvalidError that names the members which lack the feature that a property needs, if there are any.
-func (d Deps) require(f Feature, property string) error {
-	var names []string
-	for _, id := range d.lacking(f) {
-		names = append(names, d.Name(id))
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	slices.Sort(names)
-	what := "this property"
-	if f == Regions {
-		what = "regions"
-	}
-	return &InvalidError{property, "every member must run a program that knows " + what + "; update or start " + strings.Join(names, ", ") + " first"}
-}
-
 const (
-	metaPrefix   = "bucket/"
-	wholePrefix  = "bucket-whole/"  // for records that release 0.3 cannot read
-	strictPrefix = "bucket-strict/" // for records that release 0.4 cannot read
-	quotaPrefix  = "bucket-quota/"  // for those of them that have a max_size
+	metaPrefix = "bucket/"
 	// maxKnown bounds what peers can make a node hold. It is above MaxBuckets, which bounds only what clients add:
 	// the two sides of a cut may each have added that many, and nodes must converge nevertheless.
 	maxKnown = 2 * MaxBuckets
@@ -121,32 +75,11 @@ func New(d Deps) (*Registry, error) {
 	node := spread.Deps{Self: d.Self, Store: d.Store, Peers: d.Peers, Alive: d.Alive, Members: d.Members, Log: d.Log}
 	table, err := spread.New(node, spread.Kind[record]{
 		What: "bucket properties", Stored: metaPrefix, Endpoints: "buckets.", Most: maxKnown, Parse: parseRecord, Merge: newest,
-		Extensions: []spread.Extension[record]{
-			{Without: withoutChanges, Stored: wholePrefix},
-			{Without: withoutStrict, Stored: strictPrefix},
-			{Without: withoutQuota, Stored: quotaPrefix},
-		},
+		Extensions: extensions(), For: d.readableBy,
 		Changed: func(all map[string]record) {
 			d.tellFollowed(all)
 			d.publishLimits(all)
 			confirmed.follow(all)
-		},
-		For: func(peer ring.NodeID, r record) record {
-			r.Session = r.Session && !d.outdated(Sessions, peer)
-			r.Strict = r.Strict && !d.outdated(StrictQuorums, peer)
-			if r.MaxSize != 0 && d.outdated(Quotas, peer) {
-				r.MaxSize = 0
-			}
-			if r.Type != "" && d.outdated(Types, peer) {
-				r.Type = ""
-			}
-			if r.Changes != 0 && d.outdated(Feeds, peer) {
-				r.Changes = 0
-			}
-			if (quorum.NamesRegions(r.R) || quorum.NamesRegions(r.W)) && d.outdated(Regions, peer) {
-				r.R, r.W = quorum.WithoutRegions(r.R), quorum.WithoutRegions(r.W)
-			}
-			return r
 		},
 	})
 	return &Registry{Table: table, deps: d, confirmed: confirmed}, err
@@ -221,29 +154,12 @@ func (g *Registry) Check(bucket string, patch Patch) error {
 	if err := CheckName(bucket); err != nil {
 		return err
 	}
-	p, err := patch.apply(g.Get(bucket))
-	if err == nil && patch.Session != nil && p.Session {
-		err = g.deps.require(Sessions, "session")
+	before := g.Get(bucket)
+	after, err := patch.apply(before)
+	if err != nil {
+		return err
 	}
-	if err == nil && patch.Type != nil && p.Type != "" {
-		err = g.deps.require(Types, "type")
-	}
-	if err == nil && patch.Changes != nil && p.Changes != 0 {
-		err = g.deps.require(Feeds, "changes")
-	}
-	if err == nil && patch.Strict != nil && p.Strict {
-		err = g.deps.require(StrictQuorums, "sloppy")
-	}
-	if err == nil && patch.MaxSize != nil && p.MaxSize != 0 && g.Get(bucket).MaxSize == 0 { // a full bucket can always get more room
-		err = g.deps.require(Quotas, "max_size")
-	}
-	if err == nil && patch.R != nil && quorum.NamesRegions(p.R) {
-		err = g.deps.require(Regions, "r")
-	}
-	if err == nil && patch.W != nil && quorum.NamesRegions(p.W) {
-		err = g.deps.require(Regions, "w")
-	}
-	return err
+	return g.deps.requireFeatures(patch, before, after)
 }
 
 // Set changes a bucket's properties: on this node's disk, then at every live member. It waits for them until ctx

@@ -9,6 +9,9 @@ import (
 	"github.com/dunlindb/dunlin/internal/proof/testnet"
 )
 
+// wholePrefix is where release 0.4 looks for a record with the property changes.
+const wholePrefix = "bucket-whole/"
+
 // readByRelease returns what release 0.3 loads of bucket b. That release skips records above typeRecord.
 func readByRelease(disk *testnet.Disk) record {
 	stored, _ := disk.ListMeta(metaPrefix)
