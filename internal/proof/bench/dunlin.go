@@ -41,7 +41,8 @@ func dunlinWith(ctx context.Context, s settings, durability string, size int) (*
 			return nil, err
 		}
 		program = filepath.Join(s.data, "dunlin-program")
-		build := exec.CommandContext(ctx, "go", "build", "-pgo", filepath.Join(root, "cmd", "dunlin", "load.pgo"), "-o", program, "github.com/dunlindb/dunlin/cmd/dunlin")
+		build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-pgo", filepath.Join(root, "cmd", "dunlin", "load.pgo"),
+			"-o", program, "github.com/dunlindb/dunlin/cmd/dunlin")
 		if b, err := build.CombinedOutput(); err != nil {
 			return nil, fmt.Errorf("go build: %w: %s", err, b)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -137,6 +138,9 @@ func saveForCompiler(path string, all []*profile.Profile) error {
 	merged, err := profile.Merge(all)
 	if err != nil {
 		return err
+	}
+	for _, m := range merged.Mapping {
+		m.File = filepath.Base(m.File) // the file is committed, so it names no directory of this machine
 	}
 	f, err := os.Create(path)
 	if err != nil {
