@@ -5,7 +5,7 @@
 //
 // # Layers
 //
-// Store is a thin type over four layers and five jobs. Each of these types embeds the type below, so the compiler refuses a call upwards
+// Store is a thin type over four layers and five jobs. Each of these types embeds a lower one, so the compiler refuses a call upwards
 // or to another job. A helper type, such as a shard or a lister, holds only its own layer. Every layer names its receiver s, for
 // store.
 //
