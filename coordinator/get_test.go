@@ -125,6 +125,21 @@ func TestSlowReplicaIsHedged(t *testing.T) {
 	})
 }
 
+// A replica dies. The text of a refusal depends on whether the coordinator knows of the death, or finds out during the read.
+func TestARefusedReadHasTwoTexts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		defer w.close()
+		own := stale(w, "k")
+		w.setFault(func(_, to int, _ string) *fault { return &fault{Down: to == own[2].index} })
+		_, err := w.get(own[0], "k", 3)
+		wantQuorumError(t, err, "too few replicas could answer")
+		w.setDown(own[2], true)
+		_, err = w.get(own[0], "k", 3)
+		wantQuorumError(t, err, "too few replicas of the key are alive")
+	})
+}
+
 func TestReadFailsEarlyAndSaysWho(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 3)

@@ -25,6 +25,7 @@ func readPage(t *testing.T, path string) string {
 
 // followReadme runs the README's commands, and gives those of Compose to a function. The comment behind a curl is its answer.
 // Each curl runs once, as for a reader who pastes the block. Only the last one is repeated, because n3 heals in the background.
+// The README quotes only the beginning of its refusal: see TestARefusedReadHasTwoTexts in package coordinator.
 func followReadme(r *reader, compose func(step)) {
 	r.t.Helper()
 	steps := stepsOf("README.md", readPage(r.t, "README.md"))
