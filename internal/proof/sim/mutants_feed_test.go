@@ -9,9 +9,9 @@ var feedRules = proofs{
 	}, "internal/storage TestLogHasChangesOfSiblings"}, {mutant{
 		"feed-02-entries-die", "a scan leaves out the keys that have no record any more",
 		"internal/storage/write_logs.go", "	return s.logs.Scan(ctx, q)",
-		"page, err := s.logs.Scan(ctx, q)\nif PLANTED {\npage.Entries = slices.DeleteFunc(page.Entries, func(e replica.LogEntry) bool {\n" +
+		"page, err := s.logs.Scan(ctx, q)\nif PLANTED {\nall := page.Entries\npage.Entries = nil\nfor _, e := range all {\n" +
 			"for p := range s.opt.Partitions {\nif got, _ := s.Peek(replica.Key{Partition: p, Bucket: q.Bucket, Key: e.Key}); got.Found {\n" +
-			"return false\n}\n}\nreturn true\n})\n}\nreturn page, err",
+			"page.Entries = append(page.Entries, e)\nbreak\n}\n}\n}\n}\nreturn page, err",
 	}, "internal/storage TestEntriesOutliveTheirRecords"}, {mutant{
 		"feed-03-scan-ahead", "a scan shows entries whose changes reads do not show yet",
 		"internal/storage/changelog/scan.go", "	if err := s.awaitSettled(ctx); err != nil {",
