@@ -11,6 +11,7 @@
 //   - A value that was read once does not vanish, unless a write covered it.
 //   - Only what was written is read; what was answered "none" is never read; one write makes one sibling.
 //   - What was overwritten or deleted under its context does not come back, nor is it shown beside its successor.
+//   - A strict PUT with replace=true removes every strict write that was acknowledged before it began, and none that began after it.
 //   - A strict read (sloppy=false, R+W > N) sees every strict write that was acknowledged before it began.
 //   - With regions, that holds for writes with w=local in the read's region, and for writes with w=each.
 //   - A read in a session sees what the session has written and read, or says that it may not.

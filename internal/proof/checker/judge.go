@@ -65,6 +65,8 @@ type keyHistory struct {
 	skew   time.Duration
 	first  map[string]*Operation   // by Idempotency-Key: the write that was repeated
 	again  map[string][]*Operation // by Idempotency-Key: repetitions of a write that was acknowledged
+
+	overwritten bool // the key has a blind put, or a repetition of a blind write
 }
 
 // Judge returns what is wrong, sorted. The history is not changed.
@@ -120,9 +122,11 @@ func (k *keyHistory) add(o *Operation) {
 		k.again[o.Idempotent] = append(k.again[o.Idempotent], o)
 	case o.Kind == Put:
 		k.puts[o.Value] = o
-	case o.Blind:
+	}
+	if o.Blind && !o.Again {
 		k.blinds = append(k.blinds, o)
 	}
+	k.overwritten = k.overwritten || o.Blind && (o.Kind == Put || o.Again)
 	if o.Idempotent != "" && !o.Again {
 		k.first[o.Idempotent] = o
 	}
@@ -260,9 +264,10 @@ func (k *keyHistory) kept() (out []Violation) {
 			}
 		}
 	}
+	mayBeGone := k.mayBeGone(nil)
 	for _, v := range slices.Sorted(maps.Keys(k.puts)) {
 		p := k.puts[v]
-		if slices.Contains(k.end.Got, v) || k.maySupersede(p, nil) {
+		if slices.Contains(k.end.Got, v) || mayBeGone(p) {
 			continue
 		}
 		switch r := read[v]; {
@@ -376,8 +381,9 @@ func (k *keyHistory) mayBeLost(w, before *Operation) bool {
 
 // certainRead checks a read against the writes that it has to see.
 func (k *keyHistory) certainRead(r *Operation) (out []Violation) {
+	mayBeGone := k.mayBeGone(r)
 	for _, p := range k.puts {
-		if slices.Contains(r.Got, p.Value) || k.maySupersede(p, r) || k.held(p, r) == nil {
+		if slices.Contains(r.Got, p.Value) || mayBeGone(p) || k.held(p, r) == nil {
 			continue
 		}
 		if r.Strict {
@@ -398,7 +404,7 @@ func (k *keyHistory) certainRead(r *Operation) (out []Violation) {
 
 // maySupersede reports whether some write could have replaced p rightly, as a reader saw it: nil is the end.
 func (k *keyHistory) maySupersede(p, reader *Operation) bool {
-	could := func(w *Operation) bool { return w.Outcome != None && (reader == nil || w.Start <= reader.End) } // in virtual time, much is at once
+	could := func(w *Operation) bool { return w.mayPrecede(reader) }
 	return slices.ContainsFunc(k.kills[p.Value], could) || slices.ContainsFunc(k.blinds, func(w *Operation) bool {
 		return could(w) && w.aimsAt(p) && (w.mayComeLater() || p.Start < w.End)
 	})
@@ -406,19 +412,25 @@ func (k *keyHistory) maySupersede(p, reader *Operation) bool {
 
 // superseded returns a write that has replaced p for certain, as a reader must see it: nil is the end.
 func (k *keyHistory) superseded(p, reader *Operation) *Operation {
-	shown := cmp.Or(reader, k.end)
-	seen := func(w *Operation) bool {
-		return !k.anew(p, w) && !k.another(p, w, shown) && w.Outcome == Acked && !k.mayBeLost(w, reader) && k.mustSee(reader, w)
-	}
 	for _, w := range k.kills[p.Value] {
-		if seen(w) && slices.Contains(w.Sure, p.Value) {
+		if slices.Contains(w.Sure, p.Value) && k.hides(w, p, reader) {
 			return w
 		}
 	}
 	for _, w := range k.blinds {
-		if seen(w) && w.aimsAt(p) && k.mustFind(w, p) && p.Outcome == Acked && !k.mayBeLost(p, w) {
+		if k.overwrites(w, p) && k.hides(w, p, reader) {
 			return w
 		}
 	}
 	return nil
+}
+
+// overwrites reports whether the blind write w had to find p, and to replace it.
+func (k *keyHistory) overwrites(w, p *Operation) bool {
+	return w.aimsAt(p) && k.mustFind(w, p) && p.Outcome == Acked && !k.mayBeLost(p, w)
+}
+
+// hides reports whether a reader must not show p, given that w has replaced p. The reader nil is the end.
+func (k *keyHistory) hides(w, p, reader *Operation) bool {
+	return !k.anew(p, w) && !k.another(p, w, cmp.Or(reader, k.end)) && w.Outcome == Acked && !k.mayBeLost(w, reader) && k.mustSee(reader, w)
 }

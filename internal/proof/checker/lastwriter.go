@@ -41,7 +41,7 @@ func (k *keyHistory) beaten(r, reader *Operation) []Violation {
 			return []Violation{k.bad(Lost, "lost: no value won, though no delete can have: %v", w)}
 		}
 	}
-	return nil
+	return k.outlived(r, reader)
 }
 
 // mayHaveWon reports whether a write that fits what a read shows may have replaced w, or had a higher stamp.

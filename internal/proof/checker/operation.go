@@ -41,8 +41,8 @@ type Operation struct {
 	// itself and whose answer gave the context: an answer without the values may leave them uncovered.
 	Sure    []string `json:"sure,omitempty"`
 	Maybe   []string `json:"maybe,omitempty"`
-	Blind   bool     `json:"blind,omitempty"`   // a delete without a context: it covers what its coordinator saw
-	Strict  bool     `json:"strict,omitempty"`  // sloppy=false with R+W > N
+	Blind   bool     `json:"blind,omitempty"`   // a delete without a context, or replace=true: it covers what a node has read
+	Strict  bool     `json:"strict,omitempty"`  // R+W > N, and no hint counts, as with sloppy=false
 	W       int      `json:"w,omitempty"`       // how many replicas a write asked for, at least
 	Context string   `json:"context,omitempty"` // the token that was sent
 
@@ -72,7 +72,7 @@ type Operation struct {
 	Idempotent string        `json:"idempotency,omitempty"` // the Idempotency-Key
 	Again      bool          `json:"again,omitempty"`       // the client repeats the put of this Value, which was acknowledged
 	Session    int           `json:"session,omitempty"`     // of the client; 0: none
-	Degraded   bool          `json:"degraded,omitempty"`    // a get, or the read before a typed write, may lack something
+	Degraded   bool          `json:"degraded,omitempty"`    // a get, or the read before a write, may lack something
 	Answer     string        `json:"answer,omitempty"`      // the token that was answered
 	Got        []string      `json:"got,omitempty"`         // by a get: the live values
 	Dots       []string      `json:"dots,omitempty"`        // of Got, in its order, where known

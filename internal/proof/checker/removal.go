@@ -15,13 +15,13 @@ type Attempt struct {
 	Open bool `json:"open,omitempty"`
 }
 
-// mustFind reports whether a blind delete must remove all that an acknowledged put has left, unless disks were lost.
+// mustFind reports whether a blind write must remove all that an acknowledged put has left, unless disks were lost.
 func (k *keyHistory) mustFind(del, p *Operation) bool {
 	switch {
 	case p.End >= del.Start:
 		return false
 	case !del.Typed:
-		return del.meets(p)
+		return del.meets(p) && (del.Kind == Delete || !del.Degraded) // only a put goes on after a partial read
 	case del.Overwrite && del.Only != "" && del.Degraded: // the patch of a field goes on without a read, and says so
 		return false
 	}
