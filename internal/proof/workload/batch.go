@@ -22,6 +22,12 @@ type line struct {
 	Value       *string `json:"value,omitempty"`
 	Context     string  `json:"context,omitempty"`
 	Idempotency string  `json:"idempotency_key,omitempty"`
+	IfNoneMatch string  `json:"if_none_match,omitempty"`
+
+	Add    json.RawMessage `json:"add,omitempty"`
+	Remove json.RawMessage `json:"remove,omitempty"`
+	Patch  json.RawMessage `json:"patch,omitempty"`
+	Min    json.RawMessage `json:"min,omitempty"`
 
 	record *checker.Operation
 }
@@ -81,6 +87,18 @@ func (c *client) putLine(p place, s seen, idempotent bool) *line {
 func deleteLine(p place, s seen) *line {
 	o := &checker.Operation{Kind: checker.Delete, Strict: p.strict, Sure: s.sure}
 	return &line{Op: "delete", Bucket: p.bucket, Key: p.key, Context: s.token, record: o}
+}
+
+// lineOf returns the line that does what a PUT or DELETE does.
+func lineOf(p place, q request, o *checker.Operation) *line {
+	l := &line{
+		Op: strings.ToLower(q.method), Bucket: p.bucket, Key: p.key, Context: q.token, Idempotency: q.idempotency,
+		IfNoneMatch: q.header.Get("If-None-Match"), record: o,
+	}
+	if q.method == http.MethodPut {
+		l.Value = &q.body
+	}
+	return l
 }
 
 // beginLine completes the record of a line that is about to be sent for the first time.
@@ -172,11 +190,19 @@ func answerOfLine(text string) (answer, error) {
 	var r struct {
 		Status              int
 		Context, Dot, Value string
-		Degraded            bool
+		Node, ETag          string
+		Fence               json.Number
+		Degraded, Repeated  bool
 		Problem             json.RawMessage
 	}
 	err := json.Unmarshal([]byte(text), &r)
 	a := answer{r.Status, http.Header{"Dunlin-Context": {r.Context}, "Dunlin-Dot": {r.Dot}}, cmp.Or(string(r.Problem), r.Value, text)}
+	a.header.Set("Dunlin-Node", r.Node)
+	a.header.Set("ETag", r.ETag)
+	a.header.Set("Dunlin-Fence", r.Fence.String())
+	if r.Repeated {
+		a.header.Set("Dunlin-Repeated", "true")
+	}
 	if r.Degraded {
 		a.header.Set("Dunlin-Degraded", "true")
 	}

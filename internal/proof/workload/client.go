@@ -26,10 +26,13 @@ type client struct {
 	memory  map[string]seen // what it keeps from earlier answers, by bucket and key
 	late    []late          // acknowledged writes that it may send again, the latest at the end
 	once    []place         // keys that it wrote once, and may delete
+	done    []calls         // the latest requests of a caller
 	n       int
 	only    *Node // that it asks; nil: any
 	retryAt *Node // takes the place of only after the first attempt of a write; may be nil
 	reads   int
+
+	imitations int // writes that imitate has considered
 
 	region   string // of the nodes that it asks now; empty: there are no regions
 	renewals int    // of its session
@@ -79,7 +82,7 @@ const (
 
 // seen is a context, and what it covers (see checker.Operation).
 type seen struct {
-	token       string
+	token, etag string
 	sure, maybe []string
 	dots        []string // of what was read
 }
@@ -90,6 +93,7 @@ type place struct {
 	strict      bool
 	everywhere  bool // a strict write asks for all primaries
 	least       bool // a sloppy request asks for as few replicas as it may
+	noHints     bool // a sloppy read is strict, too, unless its answer is degraded
 }
 
 func (p place) name() string { return checker.KeyName(p.bucket, p.key) }
@@ -234,20 +238,26 @@ func (c *client) quorum(p place, n int) string {
 }
 
 func (c *client) get(p place) (seen, bool) {
-	o := &checker.Operation{
-		Kind: checker.Get, Client: c.id, Bucket: p.bucket, Key: p.key, Strict: p.strict, Start: c.Since(), Outcome: checker.Unknown,
-		Session: c.number(), Region: c.region,
-	}
 	query, _ := c.query(p, "r")
 	if c.reads++; c.reads%3 == 0 {
 		query = byPrimaries(query)
 	}
+	return c.read(p, query)
+}
+
+// read sends a GET with the query, and records it.
+func (c *client) read(p place, query string) (seen, bool) {
+	o := &checker.Operation{
+		Kind: checker.Get, Client: c.id, Bucket: p.bucket, Key: p.key, Strict: p.strict, Start: c.Since(), Outcome: checker.Unknown,
+		Session: c.number(), Region: c.region,
+	}
 	a, err := c.send(request{method: "GET", path: p.path() + query}, o)
 	o.End = c.Since()
 	c.noteRead(p, o, a, err)
+	o.Strict = o.Strict || p.noHints && !o.Degraded
 	c.history.Record(o)
 	c.count("get " + string(o.Outcome))
-	s := seen{token: o.Answer, sure: o.Got, dots: o.Dots}
+	s := seen{token: o.Answer, etag: a.header.Get("ETag"), sure: o.Got, dots: o.Dots}
 	if o.Outcome == checker.Acked {
 		c.memory[p.name()] = s
 	}
@@ -332,13 +342,17 @@ func (c *client) write(p place, o *checker.Operation, q request) string {
 		} else if o.Attempts > 1 && o.Typed { // the pause lets timestamps order the attempts
 			time.Sleep(2*time.Millisecond + c.opt.Pause)
 		}
+		if o.Outcome == checker.Unknown {
+			attempt = attempt.asRetry()
+		}
 		a, err := c.sendWrite(attempt, o)
+		c.countImitation(q, a, err)
 		c.only = cmp.Or(c.retryAt, c.only)
 		noteWrite(o, a, err)
 		if err == nil && a.status >= 400 {
 			c.count(fmt.Sprintf("status %d", a.status))
 		}
-		if err == nil && o.Typed && a.blamesClient() {
+		if err == nil && o.Typed && a.blamesClient() && !a.failsConditionOf(q) {
 			c.history.Breach(p.name(), fmt.Sprintf("%s %s was refused: %d %s", q.method, q.path, a.status, a.body))
 		}
 	}
@@ -358,12 +372,11 @@ func (c *client) write(p place, o *checker.Operation, q request) string {
 // again repeats a write that was acknowledged earlier. Whatever happened to the key since, it must do nothing. It may miss a first attempt
 // that is in a hint. That has an effect where the last writer wins, and after short contexts. So it is recorded in these cases.
 func (c *client) again(l late) {
-	q, o := l.request, *l.of
+	q, o := l.asRetry(), *l.of
 	o.Again, o.Start, o.Answer, o.Primaries = true, c.Since(), "", 0
 	a, err := c.send(q, &o)
-	// A recognised retry needs no excuse. The header proves nothing after forwarding, because an earlier forward may have written.
-	recognised := a.header.Get("Dunlin-Repeated") != "" && a.header.Get("Dunlin-Node") == o.Node
-	if l.mayMiss && !recognised || c.opt.LWW != "" && o.Bucket == c.opt.LWW {
+	// A recognised retry needs no excuse.
+	if l.mayMiss && !a.recognisedBy(o.Node) || c.opt.LWW != "" && o.Bucket == c.opt.LWW {
 		o.Outcome, o.End = a.outcome(err), c.Since()
 		c.history.Record(&o)
 	}
@@ -392,7 +405,7 @@ func (c *client) sendWrite(q request, o *checker.Operation) (answer, error) {
 	for i, n := range two {
 		both.Go(func() {
 			to := q
-			to.path, to.session = n.URL()+q.path, c.session
+			to.path, to.session = n.URL()+q.target(), c.session
 			answers[i], errs[i] = exchange(c.http, to)
 		})
 	}
@@ -410,12 +423,15 @@ func (c *client) sendWrite(q request, o *checker.Operation) (answer, error) {
 
 // send asks some node, and another where there is nobody to connect to.
 func (c *client) send(q request, o *checker.Operation) (a answer, err error) {
+	if q.batched != nil {
+		return c.sendAsLine(q, o)
+	}
 	nodes := c.opt.nodesIn(o.Region)
 	for range 2 * len(nodes) {
 		p := c.pick(nodes)
 		o.Node = p.Name
 		to := q
-		to.path, to.session = p.URL()+q.path, c.session
+		to.path, to.session = p.URL()+q.target(), c.session
 		a, err = exchange(c.http, to)
 		c.learn(a)
 		if dial := (*net.OpError)(nil); !errors.As(err, &dial) || dial.Op != "dial" {

@@ -22,6 +22,9 @@ type request struct {
 	twice    bool // to two nodes at the same time
 	hasty    bool // the first attempt has r=1, so that a node which was just cut off applies it
 	attempts int  // at most, if it has an Idempotency-Key; 0: four
+
+	imitates string // the shape of a typed or strong write that is sent as Dunlin's clients send it; else empty
+	batched  *place // the key of such a write, if it goes as the line of a batch
 }
 
 // withR1 returns the request with r=1.
@@ -83,6 +86,17 @@ func (a answer) outcome(err error) checker.Outcome {
 		return checker.None
 	}
 	return checker.Unknown
+}
+
+// recognisedBy reports whether the node that was asked has found an earlier attempt. The header proves nothing after forwarding,
+// because an earlier forward may have written.
+func (a answer) recognisedBy(node string) bool {
+	return a.header.Get("Dunlin-Repeated") != "" && a.header.Get("Dunlin-Node") == node
+}
+
+// failsConditionOf reports whether the request has a condition, which has not held.
+func (a answer) failsConditionOf(q request) bool {
+	return a.status == http.StatusPreconditionFailed && q.header.Get("If-Match")+q.header.Get("If-None-Match") != ""
 }
 
 // blamesClient reports whether the answer is a 4xx, other than for a quorum that is larger than the members that are left.

@@ -74,10 +74,11 @@ func (c *client) askStrong(key string, o *checker.StrongOp, keyed bool) (outcome
 	if keyed {
 		q.idempotency = fmt.Sprint(c.id, "-", c.n)
 	}
-	outcome = checker.None
+	q, outcome = c.imitate(p, q), checker.None
 	for range strongAttempts {
 		q.path = p.path() + "?" + query.Encode()
 		a, err := c.send(q, &checker.Operation{})
+		c.countImitation(q, a, err)
 		if err == nil && a.status < 500 {
 			outcome = checker.Acked
 			if o.StrongSeen, err = a.strongSeen(o); err != nil {

@@ -97,6 +97,8 @@ func (c *client) typedStep() {
 		if l := c.late[c.rnd.IntN(len(c.late))]; c.Since()-l.at < lateFor {
 			c.again(l)
 		}
+	case x >= 97 && c.opt.Callers > 0:
+		c.touchTyped(p, t)
 	default:
 		c.get(p)
 	}
@@ -137,6 +139,7 @@ func (c *client) change(p place, o *checker.Operation, q request) request {
 	}
 	o.W, o.Typed, o.Hedged = w, true, q.twice
 	o.Everywhere = p.strict && c.region == "" && (p.everywhere || c.opt.StrictW == c.opt.N)
+	q = c.imitate(p, q)
 	c.write(p, o, q)
 	return q
 }

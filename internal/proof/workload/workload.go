@@ -40,12 +40,21 @@ type Options struct {
 	StrongClients int
 	// BatchClients are further clients, who read and write the keys of Clients in batches. At most Clients.
 	BatchClients int
-	Keys         int // of each bucket
-	Bucket       string
-	LWW          string        // another bucket, in which the last writer wins; empty: none
-	Pause        time.Duration // between two operations of a client, on average
-	Timeout      time.Duration // of a request, as a parameter
-	N            int           // replicas of a key
+	// Callers are further clients, who send the requests of Dunlin's own clients. At most Clients.
+	Callers int
+	// NoHints promises that no hint counts toward a quorum. A caller's request is then strict unless its answer is degraded.
+	NoHints bool
+	// NoRestarts promises that all nodes keep their memory. Callers then repeat a request after any number of other writes.
+	NoRestarts bool
+	// ClockOffset is how far the clock that dates an Idempotency-Key is ahead.
+	ClockOffset time.Duration
+
+	Keys    int // of each bucket
+	Bucket  string
+	LWW     string        // another bucket, in which the last writer wins; empty: none
+	Pause   time.Duration // between two operations of a client, on average
+	Timeout time.Duration // of a request, as a parameter
+	N       int           // replicas of a key
 	// StrictR and StrictW are the quorums of strict requests, together more than N.
 	StrictR, StrictW int
 	// Words: strict requests name their quorums in words, which mean another number when a bucket gets another number of
@@ -94,8 +103,10 @@ type Workload struct {
 	slots      []slot         // the other keys
 	typed      []slot         // the keys of typed clients; uses counts a key's names
 	strong     []slot         // the keys of strong clients
-	guests     []place        // the keys of guests
-	tried      int            // names for them
+	called     []slot         // the keys of callers; idempotent counts their uses
+	sendings   map[Sending]int
+	guests     []place // the keys of guests
+	tried      int     // names for them
 	guestUses  int
 	guest      *http.Client  // of all guests; nil: there was none
 	resting    int           // how many want the clients to rest
@@ -115,6 +126,12 @@ func Start(opt Options, history *checker.History) *Workload {
 	}
 	if opt.StrongClients > 0 {
 		c.strong = make([]slot, strongKeys)
+	}
+	if opt.Callers > 0 {
+		c.called, c.sendings = make([]slot, callerSlots), map[Sending]int{}
+	}
+	for id := range opt.Callers {
+		c.start(ctx, id, 11<<40+uint64(id), (*client).callerStep)
 	}
 	for id := range opt.Clients {
 		c.start(ctx, id, uint64(id), (*client).step)
@@ -195,13 +212,15 @@ func (c *Workload) Summary() string {
 
 // mayRetry reports whether another write with an Idempotency-Key keeps within what a key remembers of them.
 func (c *Workload) mayRetry(key string) bool {
+	return !c.opt.NoRetries && c.addKeyedWrite(key) <= MaxIdempotent
+}
+
+// addKeyedWrite counts a write with an Idempotency-Key, and returns its number among those of its key.
+func (c *Workload) addKeyedWrite(key string) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.opt.NoRetries {
-		return false
-	}
 	c.idempotent[key]++
-	return c.idempotent[key] <= MaxIdempotent
+	return c.idempotent[key]
 }
 
 // maxOnce is the default of Options.MaxOnce.
@@ -251,7 +270,7 @@ func (c *Workload) Places() (out [][2]string) {
 	for _, p := range slices.Concat(c.once, c.guests) {
 		out = append(out, [2]string{p.bucket, p.key})
 	}
-	return append(out, c.typedPlaces()...)
+	return slices.Concat(out, c.typedPlaces(), c.callerPlaces())
 }
 
 func keyName(i, generation int) string {
