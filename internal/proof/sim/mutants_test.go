@@ -75,7 +75,7 @@ type named struct {
 }
 
 func allPieces() (out []named) {
-	for _, m := range slices.Concat(mutants, regionMutants, feedMutants, tested.mutants()) {
+	for _, m := range slices.Concat(mutants, regionMutants, feedMutants, callMutants, tested.mutants()) {
 		for _, p := range m.pieces() {
 			out = append(out, named{m.name, p})
 		}
@@ -104,7 +104,7 @@ func TestMutantsFit(t *testing.T) {
 // pattern for their names; none is one. A duration in its place chooses mutants at random, and begins none after that time.
 func TestMutants(t *testing.T) {
 	pattern := tier.Search(t, "DUNLIN_MUTANTS")
-	choice := slices.Concat([]mutant{none}, mutants, regionMutants, feedMutants, tested.mutants())
+	choice := slices.Concat([]mutant{none}, mutants, regionMutants, feedMutants, callMutants, tested.mutants())
 	length, err := time.ParseDuration(pattern)
 	timed, end := err == nil, time.Now().Add(length)
 	if timed {
@@ -233,6 +233,9 @@ func (m mutant) hunt(binary, limit string) (found string, err error) {
 	}
 	if strings.HasPrefix(m.name, "feed-") {
 		run.Env = append(run.Env, "DUNLIN_SITUATIONS=followers")
+	}
+	if strings.HasPrefix(m.name, "call-") {
+		run.Env = append(run.Env, "DUNLIN_SITUATIONS=calls")
 	}
 	out, err := run.CombinedOutput()
 	if _, after, ok := strings.Cut(string(out), "HUNT "); ok {

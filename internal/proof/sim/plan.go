@@ -27,6 +27,8 @@ type Plan struct {
 	Typed     bool // further clients change counters, sets and documents
 	Strong    bool // further clients use a strong bucket
 	Batches   bool // a further client sends batches
+	Callers   bool // further clients send the requests of Dunlin's own clients
+	NoHints   bool // no hint counts toward a quorum: there is no fallback, or no fault
 	OS        bool // durability "os": a crash loses what was not synced lately
 	Reap      time.Duration
 	NetFaults netFaults
@@ -75,6 +77,9 @@ func (p Plan) String() string {
 	}
 	if p.Batches {
 		text += ", batches"
+	}
+	if p.Callers {
+		text += fmt.Sprintf(", callers (no hints %v)", p.NoHints)
 	}
 	if p.changing() {
 		text += fmt.Sprintf(", changes of the members (%s; one every %v, by %d at once, %d spare nodes, at most %d lost, w at least %d)",
@@ -191,6 +196,7 @@ func Draw(seed uint64) Plan {
 	p.Typed = rand.New(rand.NewPCG(seed, typedStream)).IntN(100) < 40 && !p.OS // a power cut may take a bucket's type
 	p.Typed = p.Typed || p.strength["strand"] > 0
 	p.Batches = rand.New(rand.NewPCG(seed, batchStream)).IntN(100) < 50
+	p.Callers = p.Callers || rand.New(rand.NewPCG(seed, callerStream)).IntN(100) < 70 && p.Retries
 	p.Strong = rand.New(rand.NewPCG(seed, strongStream)).IntN(100) < 50 && p.keepsMajorities()
 	return p
 }

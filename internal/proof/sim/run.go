@@ -19,6 +19,7 @@ type Result struct {
 	History    *checker.History
 	Violations []checker.Violation
 	Operations map[string]int // of the clients, by what came of them
+	Sendings   map[workload.Sending]int
 	Faults     map[string]int
 	Simulated  time.Duration // virtual time of the whole run
 	Settled    time.Duration // from the healing to equal replicas
@@ -52,6 +53,7 @@ func (w *world) play(res *Result) error {
 		}
 	}
 	o := w.workloadOptions()
+	o.ClockOffset = w.members[0].least // so the skew of the nodes' clocks includes that of the clients
 	c := workload.Start(o, w.history)
 	w.workload = c
 	if w.plan.OS {
@@ -62,6 +64,9 @@ func (w *world) play(res *Result) error {
 		defer close(stop)
 		w.ghosts.Go(func() { w.sync(stop) })
 	}
+	if w.plan.NoHints && len(w.plan.Faults) == 0 {
+		time.Sleep(w.plan.Length) // without faults, strike returns at once
+	}
 	w.change(w.strike)
 	w.clear()
 	w.note("healed")
@@ -71,7 +76,7 @@ func (w *world) play(res *Result) error {
 		res.Operations = c.Counts()
 		return err
 	}
-	res.Operations = c.Counts()
+	res.Operations, res.Sendings = c.Counts(), c.Sendings()
 	res.Settled = time.Since(healed)
 	w.note("settled")
 	// A key remembers what may be repeated for an hour, and is not reaped before. Nor is a tombstone that seems to come from the future.

@@ -32,6 +32,7 @@ var situations = []situation{
 	{"sick", 8, 3401, (*Plan).drawSick},
 	{"stalls", 15, 3485, (*Plan).drawStalls},
 	{"corrections", 30, 9420, (*Plan).drawCorrections},
+	{"calls", 5, 9650, (*Plan).drawCalls},
 	{"followers", 30, 3379, (*Plan).drawFollowers},
 }
 

@@ -211,6 +211,9 @@ func (w *world) workloadOptions() workload.Options {
 	if p.Batches {
 		o.BatchClients = 1
 	}
+	if p.Callers {
+		o.Callers, o.NoHints, o.NoRestarts = min(p.Clients, 3), p.NoHints, p.keepsProcesses()
+	}
 	if p.Typed {
 		o.TypedClients = min(p.Clients, 3)
 	}

@@ -161,7 +161,7 @@ func (r *run) workload() workload.Options {
 	}
 	o := workload.Options{
 		Nodes: r.reachable(), Clients: r.opt.Clients, TypedClients: (r.opt.Clients + 2) / 3, StrongClients: min(strongClients, maxStrongClients),
-		BatchClients: (r.opt.Clients + 3) / 4, Keys: keys, Bucket: bucket, LWW: bucketLWW, Seed: r.opt.Seed,
+		BatchClients: (r.opt.Clients + 3) / 4, Callers: (r.opt.Clients + 2) / 3, Keys: keys, Bucket: bucket, LWW: bucketLWW, Seed: r.opt.Seed,
 		N: replicas, StrictR: r.r, StrictW: r.w, Least: true, ValueSize: 2000, Once: 10, MaxOnce: 2000, Wear: 200, Sessions: true,
 		Pause: 5 * time.Millisecond, Timeout: 2 * time.Second,
 		Client: func(int) *http.Client { return r.client(4 * time.Second) },
