@@ -11,6 +11,9 @@ import (
 // callAttempts bounds the attempts of a call.
 const callAttempts = 4
 
+// retryMark is what Dunlin's clients add to a request after an attempt with an unknown outcome.
+const retryMark = "&since=0"
+
 // call is one write of a caller.
 type call struct {
 	request
@@ -123,7 +126,7 @@ func (c *client) attemptCalls(x calls) ([]answer, error) {
 	since := ""
 	for _, one := range x.list {
 		if one.record.Again || one.record.Outcome == checker.Unknown {
-			since = "&since=0"
+			since = retryMark
 		}
 	}
 	if x.batchQuery == "" {

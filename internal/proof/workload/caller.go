@@ -60,7 +60,7 @@ func (c *client) callerStep() {
 		c.burst(p)
 	case x < 55:
 		if one := c.prepare(p, c.drawShape(func(shape) bool { return true })); one != nil {
-			one.twice = x%8 == 0 // as when a client gives up on a slow node
+			one.twice, one.secondCopy = x%8 == 0, retryMark // as when a client gives up on a slow node
 			c.perform(calls{list: []*call{one}})
 		}
 	case x < 75:

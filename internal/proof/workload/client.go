@@ -406,6 +406,9 @@ func (c *client) sendWrite(q request, o *checker.Operation) (answer, error) {
 		both.Go(func() {
 			to := q
 			to.path, to.session = n.URL()+q.target(), c.session
+			if i == 1 {
+				to.path += q.secondCopy
+			}
 			answers[i], errs[i] = exchange(c.http, to)
 		})
 	}

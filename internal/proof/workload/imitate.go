@@ -40,7 +40,7 @@ func (q request) target() string {
 // asRetry returns a typed write as it is sent after an attempt that may have had an effect.
 func (q request) asRetry() request {
 	if q.imitates != "" {
-		q.path += "&since=0"
+		q.path += retryMark
 	}
 	return q
 }

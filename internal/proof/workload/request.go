@@ -19,9 +19,10 @@ type request struct {
 	session                                string      // what its client has seen; empty: it has no session
 	header                                 http.Header // further fields
 
-	twice    bool // to two nodes at the same time
-	hasty    bool // the first attempt has r=1, so that a node which was just cut off applies it
-	attempts int  // at most, if it has an Idempotency-Key; 0: four
+	twice      bool   // to two nodes at the same time
+	secondCopy string // further parameters for the second of these nodes
+	hasty      bool   // the first attempt has r=1, so that a node which was just cut off applies it
+	attempts   int    // at most, if it has an Idempotency-Key; 0: four
 
 	imitates string // the shape of a typed or strong write that is sent as Dunlin's clients send it; else empty
 	batched  *place // the key of such a write, if it goes as the line of a batch
