@@ -152,8 +152,10 @@ func (s *story) readRoles(*datadriven.TestData) (string, error) {
 // send makes a request to the node at=…, with the quorum and the context that the arguments give.
 func (s *story) send(d *datadriven.TestData, method, letter, body string) (*http.Response, string, error) {
 	query := "?" + letter + "=" + arg(d, letter, "2") + "&timeout=2s&sloppy=" + arg(d, "sloppy", "true")
-	if ttl := arg(d, "ttl", ""); ttl != "" {
-		query += "&ttl=" + ttl
+	for _, name := range []string{"ttl", "replace", "since"} {
+		if value := arg(d, name, ""); value != "" {
+			query += "&" + name + "=" + value
+		}
 	}
 	if by := arg(d, "by", ""); by != "" {
 		query += "&add=" + by
