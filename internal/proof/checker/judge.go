@@ -322,9 +322,9 @@ func (k *keyHistory) anew(p, w *Operation) bool {
 
 // another reports whether what a read shows of p is another write than the one that w replaced, itself or by what it replaced: a
 // repetition with a sloppy quorum may be one, and need not have been seen by them. So may one with another context, if p was sloppy: a
-// strict quorum need not find p.
+// strict quorum need not find p. So may a failed attempt on a node with a fast clock.
 func (k *keyHistory) another(p, w, shown *Operation) bool {
-	if p == nil || !slices.ContainsFunc(k.again[p.Idempotent], func(x *Operation) bool {
+	if p == nil || !k.mayOutlast(p) && !slices.ContainsFunc(k.again[p.Idempotent], func(x *Operation) bool {
 		return x.Outcome != None && (!x.Strict || !p.Strict && x.Context != p.Context)
 	}) {
 		return false
@@ -427,7 +427,7 @@ func (k *keyHistory) superseded(p, reader *Operation) *Operation {
 
 // overwrites reports whether the blind write w had to find p, and to replace it.
 func (k *keyHistory) overwrites(w, p *Operation) bool {
-	return w.aimsAt(p) && k.mustFind(w, p) && p.Outcome == Acked && !k.mayBeLost(p, w)
+	return w.aimsAt(p) && k.mustFind(w, p) && p.Outcome == Acked && !k.mayBeLost(p, w) && !k.mayOutlast(p)
 }
 
 // hides reports whether a reader must not show p, given that w has replaced p. The reader nil is the end.

@@ -71,6 +71,7 @@ type Operation struct {
 	Attempts   int           `json:"attempts,omitempty"`
 	Idempotent string        `json:"idempotency,omitempty"` // the Idempotency-Key
 	Again      bool          `json:"again,omitempty"`       // the client repeats the put of this Value, which was acknowledged
+	Resent     bool          `json:"resent,omitempty"`      // a caller has sent an attempt while the outcome of another was unknown
 	Session    int           `json:"session,omitempty"`     // of the client; 0: none
 	Degraded   bool          `json:"degraded,omitempty"`    // a get, or the read before a write, may lack something
 	Answer     string        `json:"answer,omitempty"`      // the token that was answered

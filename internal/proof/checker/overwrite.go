@@ -79,3 +79,13 @@ func (k *keyHistory) outlived(r, reader *Operation) (out []Violation) {
 	}
 	return out
 }
+
+// mayOutlast reports whether an unanswered attempt of p may have a later stamp than the write that replaced p, because clocks differ.
+// No note removes that copy. The story sim/testdata/cases/replace_retry_fast_clock.txt reproduces that.
+func (k *keyHistory) mayOutlast(p *Operation) bool {
+	clocksDiffer := k.skew > time.Millisecond // stamps have whole milliseconds
+	return p.Resent && clocksDiffer && slices.ContainsFunc(k.writes, func(w *Operation) bool {
+		replaces := w.Blind && w.Value != p.Value || slices.Contains(w.Sure, p.Value)
+		return replaces && w.Outcome != None && p.Start <= w.End && w.Start <= p.End+k.skew
+	})
+}

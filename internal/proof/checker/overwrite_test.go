@@ -59,3 +59,14 @@ func TestOverwrites(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplacedAttemptReturnsOnlyWithAWrongClock(t *testing.T) {
+	for skew, excused := range map[time.Duration]bool{time.Millisecond: false, time.Second: false, time.Minute: true} {
+		resent := overwrite("a", 1, 2, func(o *Operation) { o.Resent = true })
+		h := &History{Options: Options{Skew: skew}, Operations: []*Operation{resent, overwrite("b", 5, 6)}}
+		h.Final.Keys = map[string]FinalKey{"b/k": {Values: []string{"a", "b"}}}
+		if got := h.Judge(); (len(got) == 0) != excused {
+			t.Errorf("with a skew of %v: %v", skew, got)
+		}
+	}
+}

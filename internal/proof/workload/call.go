@@ -145,10 +145,11 @@ func (c *client) attemptCalls(x calls) ([]answer, error) {
 // note enters the answer to an attempt into the call's record, and reports whether the call is over.
 func (one *call) note(a answer, err error) (over bool) {
 	o := one.record
-	unheard := o.Outcome == checker.Unknown || one.twice // no answer tells whether that attempt has read R replicas
+	o.Resent = o.Outcome == checker.Unknown || one.twice
 	o.Attempts++
 	noteWrite(o, a, err)
-	o.Degraded = o.Degraded || !one.place.strict && (unheard || o.Outcome == checker.Unknown)
+	// No answer tells whether a sloppy attempt of unknown outcome has read R replicas.
+	o.Degraded = o.Degraded || !one.place.strict && (o.Resent || o.Outcome == checker.Unknown)
 	return err == nil && a.status < 500 || o.Attempts == callAttempts
 }
 
