@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"maps"
 	"net/url"
 	"strconv"
 	"sync"
@@ -20,6 +21,10 @@ type HTTPTarget struct {
 	// Contexts makes each write carry the newest context that was answered for
 	// its key, so that it replaces what is there instead of standing beside it.
 	Contexts bool
+	// Replace gives each PUT replace=true. With IdempotencyKey, that is the write of Dunlin's clients.
+	Replace bool
+	// IdempotencyKey, if not nil, makes the Idempotency-Key of each write. All connections call it at once.
+	IdempotencyKey func() string
 	// Header lines are sent with each request, each ended by CRLF.
 	Header string
 	// Sign, if not nil, makes one more such line for each request. It is called by all connections at once.
@@ -44,23 +49,35 @@ func (t HTTPTarget) Dialer() Dialer {
 			return nil, err
 		}
 		c := &kvConn{http: newHTTPConn(ctx, conn, t.Timeout, keep), seen: seen, host: base.Host, path: base.Path + "/kv/" + t.Bucket + "/", header: t.Header, sign: t.Sign}
-		if len(t.Write) > 0 {
-			c.write = "?" + t.Write.Encode()
-		}
-		if len(t.Read) > 0 {
-			c.read = "?" + t.Read.Encode()
-		}
+		c.queries, c.idempotencyKey = t.queries(), t.IdempotencyKey
 		return c, nil
 	}
 }
 
+// queries returns the query of each kind of operation, with its question mark.
+func (t HTTPTarget) queries() (out [kinds]string) {
+	put := url.Values{}
+	maps.Copy(put, t.Write)
+	if t.Replace {
+		put.Set("replace", "true")
+	}
+	for kind, values := range [kinds]url.Values{Put: put, Get: t.Read, Delete: t.Write} {
+		if len(values) > 0 {
+			out[kind] = "?" + values.Encode()
+		}
+	}
+	return out
+}
+
 // kvConn does operations over one connection.
 type kvConn struct {
-	http                            *HTTPConn
-	seen                            *contexts // nil: writes carry no context
-	host, path, write, read, header string
-	sign                            func() string
-	request                         []byte
+	http               *HTTPConn
+	seen               *contexts // nil: writes carry no context
+	host, path, header string
+	queries            [kinds]string
+	idempotencyKey     func() string
+	sign               func() string
+	request            []byte
 }
 
 var methods = [kinds]string{Put: "PUT ", Get: "GET ", Delete: "DELETE "}
@@ -76,14 +93,10 @@ func (c *kvConn) Do(op *Op) Answer {
 }
 
 func (c *kvConn) appendRequest(b []byte, op *Op) []byte {
-	query := c.write
-	if op.Kind == Get {
-		query = c.read
-	}
 	b = append(b, methods[op.Kind]...)
 	b = append(b, c.path...)
 	b = append(b, op.Key...)
-	b = append(b, query...)
+	b = append(b, c.queries[op.Kind]...)
 	b = append(b, " HTTP/1.1\r\nHost: "...)
 	b = append(b, c.host...)
 	b = append(b, "\r\n"...)
@@ -93,6 +106,11 @@ func (c *kvConn) appendRequest(b []byte, op *Op) []byte {
 	}
 	if c.seen != nil && op.Kind != Get {
 		b = c.seen.appendHeader(b, op.Index)
+	}
+	if c.idempotencyKey != nil && op.Kind != Get {
+		b = append(b, "Idempotency-Key: "...)
+		b = append(b, c.idempotencyKey()...)
+		b = append(b, "\r\n"...)
 	}
 	if op.Kind == Put {
 		b = append(b, "Content-Type: application/octet-stream\r\nContent-Length: "...)
