@@ -28,6 +28,8 @@ type benchCmd struct {
 	Warmup   time.Duration `default:"2s" placeholder:"DURATION" help:"Load before the measurement, which does not count."`
 	Preload  bool          `help:"Write every key once first, so that reads find them."`
 
+	ClientWrites bool `help:"Write as Dunlin's clients do: with an Idempotency-Key, and with replace=true instead of a context. The bucket \"bench\" then keeps siblings, unless --conflict is lww."`
+
 	Connections int     `short:"c" default:"64" placeholder:"NUMBER" help:"Connections, each with one operation under way at most, 1..4096."`
 	Rate        float64 `default:"0" placeholder:"NUMBER" help:"Operations per second of an open loop; latency counts from when an operation was due. 0: closed loop, each connection sends when it was answered."`
 	Arrivals    string  `default:"poisson" placeholder:"poisson|even" help:"How the operations of an open loop are spaced."`
@@ -59,6 +61,9 @@ func (benchCmd) Help() string {
 
 A closed loop finds how much the cluster can do; but its latencies flatter, because a server that stalls is not asked
 meanwhile. How long users wait at a given load is measured with --rate. Interrupted, it reports what it has.
+
+The default write is a bare PUT. If your application uses one of Dunlin's clients, measure with --client-writes: such a
+write reads replicas first, and costs more.
 
 Exit code 1: some operation failed or was never sent.`
 }
@@ -235,26 +240,42 @@ func (c *benchCmd) prepare(ctx context.Context, notes io.Writer) (*loadgen.HTTPT
 			t.Read.Set(name, value)
 		}
 	}
+	if c.ClientWrites {
+		t.Replace, t.IdempotencyKey = true, client.NewIdempotencyKey
+		if c.R != "" {
+			t.Write.Set("r", c.R) // such a write reads first
+		}
+	}
+	siblings, err := c.prepareBucket(ctx, cluster.Bucket(c.Bucket))
+	if err != nil {
+		return nil, err
+	}
+	t.Contexts = siblings && !c.ClientWrites
+	return t, nil
+}
+
+// prepareBucket sets or reads the bucket's property conflict, and reports whether the bucket keeps siblings.
+func (c *benchCmd) prepareBucket(ctx context.Context, b *client.Bucket) (siblings bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout+slack)
 	defer cancel()
 	conflict := c.Conflict
 	if conflict == "" && c.Bucket == benchBucket {
 		conflict = "lww"
+		if c.ClientWrites {
+			conflict = "siblings"
+		}
 	}
-	b := cluster.Bucket(c.Bucket)
 	if conflict != "" {
 		if _, err := b.SetProperties(ctx, client.Properties{"conflict": conflict}); err != nil {
-			return nil, fmt.Errorf("setting conflict=%s of bucket %s: %w", conflict, c.Bucket, plain(err))
+			return false, fmt.Errorf("setting conflict=%s of bucket %s: %w", conflict, c.Bucket, plain(err))
 		}
-		t.Contexts = conflict == "siblings"
-		return t, nil
+		return conflict == "siblings", nil
 	}
 	p, err := b.Properties(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("--bucket: %s: %w", c.Bucket, plain(err))
+		return false, fmt.Errorf("--bucket: %s: %w", c.Bucket, plain(err))
 	}
-	t.Contexts = p["conflict"] != "lww"
-	return t, nil
+	return p["conflict"] != "lww", nil
 }
 
 // authorization returns the header line with the credentials of the flags or of the URLs, or "".

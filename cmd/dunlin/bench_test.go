@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/node"
 	"github.com/dunlindb/dunlin/internal/proof/loadgen"
@@ -109,6 +110,30 @@ func TestBenchOfSiblingsSendsContexts(t *testing.T) {
 	r, said := bench(t, "--url", url, "--conflict", "siblings", "--preload", "--keys", "5", "--ops", "300", "-c", "1", "--warmup", "0s")
 	if r.Ops != 300 || r.Errors != 0 || r.Kinds["get"].Answers["200"] == 0 || r.Kinds["get"].Siblings != 0 {
 		t.Errorf("%+v\n%s", r.Kinds, said)
+	}
+}
+
+// The cases share a node, so the second one finds the bucket "bench" with lww.
+func TestBenchWithClientWritesReplacesValues(t *testing.T) {
+	url := singleNode(t)
+	admin, err := client.New([]string{url}, client.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer admin.Close()
+	for _, c := range []struct{ flags, bucket, conflict string }{
+		{"--conflict lww", "bench", "lww"},
+		{"", "bench", "siblings"},
+		{"--bucket other --r 1 --w 1", "other", "siblings"},
+	} {
+		const load = "--client-writes --preload --keys 3 --mix put=3,get=3,delete=1 --ops 60 -c 1 --warmup 0s "
+		r, said := bench(t, append(strings.Fields(load+c.flags), "--url", url)...)
+		if get := r.Kinds["get"]; get.Answers["200"] == 0 || get.Siblings != 0 || r.Kinds["delete"].Answers["204"] == 0 {
+			t.Errorf("%q: %+v\n%s", c.flags, r.Kinds, said)
+		}
+		if p, err := admin.Bucket(c.bucket).Properties(t.Context()); err != nil || p["conflict"] != c.conflict {
+			t.Errorf("%q: the bucket has %v (%v), want conflict=%s", c.flags, p, err, c.conflict)
+		}
 	}
 }
 
