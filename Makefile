@@ -46,10 +46,10 @@ mutants:
 bench:
 	go run ./internal/proof/bench --write docs/results.md $(BENCH)
 
-# Profiles three nodes under load, for the compiler (profile-guided optimization). Worth it after a change of what a request
+# Profiles clusters under load, for the compiler (profile-guided optimization). Worth it after a change of what a request
 # does; an old profile does no harm.
 pgo:
-	go run ./internal/proof/bench --profile --window 20s --pgo cmd/dunlin/load.pgo
+	go run ./internal/proof/bench --profile --window 14s --pgo cmd/dunlin/load.pgo
 
 # Micro-benchmarks of the packages on the path of a request: for how long each runs, and how often.
 MICRO = ./antientropy ./api ./coordinator ./hinted ./internal/storage ./internal/transport ./internal/wire ./ring ./vclock

@@ -192,10 +192,14 @@ func (t batchTarget) measure(ctx context.Context, s settings, round int) (measur
 	if r.Cut {
 		return measurement{}, context.Cause(ctx)
 	}
-	m := measured(round, t.name, loadPut, r)
-	m.Rate, m.Errors = m.Rate*batchRecords, m.Errors*batchRecords
-	m.CPU, m.Flush, m.Bytes = m.CPU/batchRecords, m.Flush/batchRecords, m.Bytes/batchRecords
-	return m, nil
+	return measured(round, t.name, loadPut, r).perRecord(batchRecords), nil
+}
+
+// perRecord converts the figures of requests with n records each to those of records. The latency stays that of a request.
+func (m measurement) perRecord(n float64) measurement {
+	m.Rate, m.Errors = m.Rate*n, m.Errors*int64(n)
+	m.CPU, m.Flush, m.Bytes = m.CPU/n, m.Flush/n, m.Bytes/n
+	return m
 }
 
 func (b *batches) markdown() string {

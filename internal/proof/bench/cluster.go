@@ -216,6 +216,7 @@ var known = []struct {
 	{"dunlin", true, dunlin},
 	{"dunlin-os", true, func(ctx context.Context, s settings) (*server, error) { return dunlinWith(ctx, s, "os", nodes) }},
 	{"dunlin-earlier", false, dunlinEarlier},
+	{"dunlin-five", false, dunlinFive},
 	{"dunlin-https", false, dunlinHTTPS},
 	{"dunlin-secret", false, dunlinSecret},
 	{"etcd", true, func(ctx context.Context, s settings) (*server, error) {

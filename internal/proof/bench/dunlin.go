@@ -32,6 +32,11 @@ func dunlinEarlier(ctx context.Context, s settings) (*server, error) {
 	return dunlin(ctx, s)
 }
 
+// dunlinFive has five nodes, so two requests in five reach a node without a replica of their key.
+func dunlinFive(ctx context.Context, s settings) (*server, error) {
+	return dunlinWith(ctx, s, "fsync", 5)
+}
+
 // dunlinWith is a number of nodes with w=2; reads are r=2 and r=1.
 func dunlinWith(ctx context.Context, s settings, durability string, size int) (*server, error) {
 	program := s.dunlin

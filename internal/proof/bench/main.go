@@ -3,7 +3,7 @@
 //
 // Two more commands write no table:
 //
-//	go run ./internal/proof/bench --profile --window 20s --pgo cmd/dunlin/load.pgo              # a profile for the compiler
+//	go run ./internal/proof/bench --profile --window 14s --pgo cmd/dunlin/load.pgo              # a profile for the compiler
 //	go run ./internal/proof/bench --growth --series keys --keys 20000 --rounds 1 --window 1s    # one short series
 //
 // Servers that are not installed are left out: etcd, nats-server and redis-server are looked for in --bin and the PATH.
@@ -50,6 +50,7 @@ type settings struct {
 	asked       string        // section of the mode; "": of none
 	series      []string      // of growth; empty: all
 	plot        string        // of growth, capacity, soak and overload
+	loads       []clientLoad  // of clients and profile
 	steps       []int         // of capacity
 	Memory      uint          `json:"memory_mib,omitempty"` // of capacity
 	pgo         string        // of profile
@@ -100,6 +101,7 @@ func parse(args []string, w io.Writer) (settings, error) {
 	f.StringVar(&s.write, "write", "", "put the tables between the marks of this Markdown file")
 	f.StringVar(&s.from, "from", "", "measure nothing, take the measurements of this file (--out), of servers or of a mode with a --plot")
 	f.StringVar(&s.pgo, "pgo", "", "write the samples of --profile to this file, for the compiler")
+	s.clientFlags(f)
 	s.growthFlags(f)
 	s.capacityFlags(f)
 	s.overloadFlags(f)
@@ -132,7 +134,7 @@ func parse(args []string, w io.Writer) (settings, error) {
 	}
 	usualKeys := map[string]int{
 		"growth": growthKeys, "regions": missedWrites, "members": membersKeys, "ranges": rangeKeys, "filling": fillingKeys, "soak": soakKeys,
-		"overload": overloadKeys,
+		"overload": overloadKeys, "clients": manyKeys,
 	}
 	if keys := usualKeys[s.asked]; keys > 0 && !given(f, "keys") {
 		s.Keys = keys
@@ -161,14 +163,16 @@ func parse(args []string, w io.Writer) (settings, error) {
 		return s, fmt.Errorf("--duration: %v is less than a second", s.Duration)
 	case s.Rounds < 1:
 		return s, fmt.Errorf("--rounds: %d is less than 1", s.Rounds)
-	case several || s.asked != "" && (s.Rate <= 0 || s.only != "" && s.asked != "overload" || s.from != "" && !plots):
-		return s, errors.New("--healing, --rolling, --filling, --join, --profile, --growth, --frozen, --overload, --worn, --staleness, --counters, --feed, --strong, --batches, --ranges, --regions, --members, --capacity, --soak: need a --rate, and are not for each other, (but --overload) --servers or (but --growth, --capacity, --soak and --overload) --from")
+	case several || s.asked != "" && (s.Rate <= 0 || s.only != "" && s.asked != "overload" && s.asked != "clients" || s.from != "" && !plots):
+		return s, errors.New("--clients, --healing, --rolling, --filling, --join, --profile, --growth, --frozen, --overload, --worn, --staleness, --counters, --feed, --strong, --batches, --ranges, --regions, --members, --capacity, --soak: need a --rate, and are not for each other, (but --clients and --overload) --servers or (but --growth, --capacity, --soak and --overload) --from")
 	case s.Window < time.Second:
 		return s, fmt.Errorf("--window: %v is less than a second", s.Window)
 	case s.Overwrites < 1:
 		return s, fmt.Errorf("--overwrites: %d is less than 1", s.Overwrites)
 	case s.pgo != "" && s.asked != "profile":
 		return s, errors.New("--pgo: is for --profile")
+	case given(f, "loads") && s.asked != "clients" && s.asked != "profile":
+		return s, errors.New("--loads: is for --clients and --profile")
 	case s.plot != "" && !plots:
 		return s, errors.New("--plot: is for --growth, --capacity, --soak and --overload")
 	case s.asked == "overload":
@@ -239,6 +243,7 @@ type mode struct {
 }
 
 var modes = []mode{
+	{"clients", "what the requests of Dunlin's clients cost, beside a bare PUT and etcd's gRPC", measureClients},
 	{"healing", "how Dunlin's replicas are kept equal and filled", alone(measureHealing)},
 	{"rolling", "what a rolling restart of Dunlin costs under load", alone(measureRolling)},
 	{"filling", "how fast an empty disk of Dunlin is filled, by transfer rate", alone(measureFilling)},

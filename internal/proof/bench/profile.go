@@ -23,14 +23,17 @@ type profiles struct {
 	Machine  machine       `json:"machine"`
 	Version  string        `json:"version"`
 	Loads    []profiledRun `json:"loads"`
+
+	samples []*profile.Profile // of all nodes under all loads
 }
 
 type profiledRun struct {
-	Load  string             `json:"load"`
-	CPU   float64            `json:"server_cpu_us_per_op"`
-	Parts map[string]float64 `json:"us_per_op"` // by name of a part
-	Rate  float64            `json:"ops_per_s"`
-	Other float64            `json:"other_cpu"`
+	Load   string             `json:"load"`
+	CPU    float64            `json:"server_cpu_us_per_op"`
+	Parts  map[string]float64 `json:"us_per_op"` // by name of a part
+	Rate   float64            `json:"ops_per_s"`
+	Other  float64            `json:"other_cpu"`
+	Errors int64              `json:"errors"`
 }
 
 // part is what a sample's time is counted as, by the first function from the inside that says so.
@@ -99,34 +102,6 @@ func stackOf(s *profile.Sample) (stack []string) {
 	return stack
 }
 
-func measureProfiles(ctx context.Context, w *testCluster) (results, error) {
-	if err := w.start(ctx); err != nil {
-		return nil, err
-	}
-	spec := w.closedLoop()
-	out := &profiles{Settings: w.settings, Machine: thisMachine(), Version: w.server.version}
-	var all []*profile.Profile
-	for _, l := range w.server.loads {
-		if l.open {
-			continue
-		}
-		spec.Mix = l.mix
-		run, got, err := profiled(ctx, w.server, w.cluster, spec, l)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", l.name, err)
-		}
-		all = append(all, got...)
-		fmt.Fprintf(w.progress, "%-18s %8.0f/s  cpu %6.1f us/op\n", run.Load, run.Rate, run.CPU)
-		out.Loads = append(out.Loads, *run)
-	}
-	if w.settings.pgo != "" {
-		if err := saveForCompiler(w.settings.pgo, all); err != nil {
-			return nil, fmt.Errorf("--pgo: %w", err)
-		}
-	}
-	return out, nil
-}
-
 // saveForCompiler writes the samples of all profiles as one, for profile-guided optimization.
 func saveForCompiler(path string, all []*profile.Profile) error {
 	for _, p := range all {
@@ -168,7 +143,7 @@ func profiled(ctx context.Context, v *server, c *cluster, spec loadgen.Spec, l l
 	if err := errors.Join(append(errs, err)...); err != nil {
 		return nil, nil, err
 	}
-	run := &profiledRun{Load: l.name, CPU: result.Servers.CPUPerOp, Rate: result.PerSecond, Parts: map[string]float64{}}
+	run := &profiledRun{Load: l.name, CPU: result.Servers.CPUPerOp, Rate: result.PerSecond, Errors: result.Errors, Parts: map[string]float64{}}
 	if result.Machine != nil {
 		run.Other = result.Machine.Other
 	}
@@ -209,8 +184,10 @@ func fetchProfile(ctx context.Context, addr string, d time.Duration) (*profile.P
 func (p *profiles) markdown() string {
 	var b strings.Builder
 	s := p.Settings
-	fmt.Fprintf(&b, "Measured on %v. Three nodes, %d connections, %d keys, values of %d bytes; %v of each load.\n\n",
+	fmt.Fprintf(&b, "Measured on %v. Three nodes, %d connections, %d keys, values of %d bytes; %v of each bare load.\n",
 		p.Machine, s.Connections, s.Keys, s.Value, s.Window)
+	short := s.forClientProfiles()
+	fmt.Fprintf(&b, "Each load of the clients lasts %v, and has %d keys, or %d busy ones.\n\n", short.Window, short.Keys, busyKeys)
 	for _, l := range p.Loads {
 		if l.Other > disturbed {
 			fmt.Fprintf(&b, "**Preliminary:** other work used %.0f%% of the machine during %q.\n\n", 100*l.Other, l.Load)
