@@ -73,7 +73,7 @@ func (c Context) token(s Scope, version byte) string {
 	e.Array(4)
 	e.Raw(scope[:])
 	if version == packedToken {
-		e.Raw(packVector(c.Vector))
+		e.Raw(packVector(make([]byte, 0, shortVector), c.Vector))
 	} else {
 		encodeVector(e, c.Vector)
 	}

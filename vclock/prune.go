@@ -21,7 +21,7 @@ func (o Object) Pruned() Object {
 		}
 	}
 	o.Context = kept
-	if slices.ContainsFunc(o.Retired, Retired.isPin) { // by that proof, no node holds another copy of a retried request
+	if o.HasPins() { // by that proof, no node holds another copy of a retried request
 		o.Retired = slices.DeleteFunc(slices.Clone(o.Retired), Retired.isPin)
 	}
 	return o

@@ -36,7 +36,7 @@ func (m Minter) dot(cur Record, w Write) (Dot, Own) {
 func (w Write) After(o Object, begin int64) Write {
 	// A dot that somebody has seen already would let the write vanish there: it came before, and is forgotten. Two coordinators that look
 	// for the same request shall decide alike.
-	w.Begin, w.OwnDot = begin, !w.DotTaken(o.Context, begin) && o.Context.requests() < maxRequests && !w.retriesOverRetry(o, begin)
+	w.Begin, w.OwnDot = begin, o.Context.requests() < maxRequests && !w.DotTaken(o.Context, begin) && !w.retriesOverRetry(o, begin)
 	w.Stamp = max(StampAt(begin)-1, o.latest(begin+maxAhead.Milliseconds())+1)
 	// What the look did not top must be replaced, whatever the clock says at the minting. So the write names it.
 	if w.LastWriteWins && slices.ContainsFunc(o.Siblings, func(s Sibling) bool { return s.Stamp > w.Stamp }) {

@@ -118,10 +118,10 @@ func TestPackedVectorRoundTrip(t *testing.T) {
 			birth := Birth{Millis: rapid.Uint64().Draw(t, "millis"), Rand: rapid.Uint64().Draw(t, "rand")}
 			v = v.With(Dot{Actor{node(rapid.IntRange(0, 3).Draw(t, "node")), birth}, rapid.Uint64Min(1).Draw(t, "counter")})
 		}
-		if back, ok := unpackVector(packVector(v), len(v)); !ok || !back.Equal(v) {
+		if back, ok := unpackVector(packVector(nil, v), len(v)); !ok || !back.Equal(v) {
 			t.Fatalf("%v, want %v", back, v)
 		}
-		if _, ok := unpackVector(packVector(v), max(len(v)-1, 0)); ok && len(v) > 0 {
+		if _, ok := unpackVector(packVector(nil, v), max(len(v)-1, 0)); ok && len(v) > 0 {
 			t.Fatal("more entries than the limit")
 		}
 	})
@@ -138,11 +138,11 @@ func TestGoldenPackedToken(t *testing.T) {
 }
 
 func FuzzUnpackVector(f *testing.F) {
-	f.Add(packVector(keyedHistory(3, 1).read().Vector))
-	f.Add(packVector(golden().Context))
+	f.Add(packVector(nil, keyedHistory(3, 1).read().Vector))
+	f.Add(packVector(nil, golden().Context))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		v, ok := unpackVector(b, 100)
-		if back, again := unpackVector(packVector(v), 100); ok && (!again || !back.Equal(v)) {
+		if back, again := unpackVector(packVector(nil, v), 100); ok && (!again || !back.Equal(v)) {
 			t.Fatalf("%v becomes %v", v, back)
 		}
 	})

@@ -81,3 +81,27 @@ func FuzzReadsAsTheLibrary(f *testing.F) {
 		check("string", d.String(1<<20), d.err, func(l *msgpack.Decoder) (any, error) { return l.DecodeString() })
 	})
 }
+
+func TestFixedIsRaw(t *testing.T) {
+	for _, n := range []uint8{0, 1, 16, 32, 255} {
+		value := bytes.Repeat([]byte{7}, int(n))
+		var fixed, raw, text Encoder
+		copy(fixed.Fixed(n), value)
+		raw.Raw(value)
+		text.String(string(value))
+		if !bytes.Equal(fixed.Bytes(), raw.Bytes()) {
+			t.Errorf("%x, want %x", fixed.Bytes(), raw.Bytes())
+		}
+		for _, b := range [][]byte{raw.Bytes(), text.Bytes()} {
+			if d := NewDecoder(b); !bytes.Equal(d.Exactly(len(value)), value) || d.Done() != nil {
+				t.Errorf("%x: %v", b, d.Err())
+			}
+			if d := NewDecoder(b[:len(b)-1]); d.Exactly(len(value)) != nil || d.Err() == nil {
+				t.Errorf("%x is read without its last byte", b)
+			}
+			if d := NewDecoder(append(b, 0)); d.Exactly(len(value)+1) != nil || d.Err() == nil {
+				t.Errorf("%x is read as a longer value", b)
+			}
+		}
+	}
+}

@@ -113,6 +113,12 @@ func (e *Encoder) Raw(b []byte) {
 	e.b = append(e.b, b...)
 }
 
+// Fixed is Raw for n bytes that the caller writes into the result, before its next call on e.
+func (e *Encoder) Fixed(n uint8) []byte {
+	e.b = append(append(e.b, msgpcode.Bin8, n), make([]byte, n)...)
+	return e.b[len(e.b)-int(n):]
+}
+
 // String encodes a string.
 func (e *Encoder) String(s string) {
 	if n := len(s); n <= int(msgpcode.FixedStrMask) {

@@ -69,7 +69,12 @@ func (r *Replaced) Keep(before, after vclock.Object, notes int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	rest := after.Retired
-	for _, note := range before.Retired {
+	for i := range before.Retired {
+		note := &before.Retired[i]
+		if len(rest) > 0 && rest[0].ID == note.ID { // as for all notes but one or two
+			rest = rest[1:]
+			continue
+		}
 		for len(rest) > 0 && rest[0].ID.Compare(note.ID) < 0 {
 			rest = rest[1:]
 		}
