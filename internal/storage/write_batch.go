@@ -232,8 +232,12 @@ func (b *batch) load(o *op) (loaded, error) {
 		return b.read(o)
 	}
 	var room [cache.UsualSize]byte
-	if r, _, found := s.cache.Get(o.key, room[:0]); found {
-		if l, err := s.recallOutline(r, b.reader(o)); err == nil || errors.Is(err, errNotNow) {
+	if r, outline, found := s.cache.GetOutlined(o.key, room[:0]); found {
+		l, err := s.recall(r, outline.IsZero(), b.reader(o))
+		if l.outlined = !outline.IsZero(); l.outlined {
+			l.record = vclock.Record{Object: outline, Own: l.header.Own}
+		}
+		if err == nil || errors.Is(err, errNotNow) {
 			return l, err
 		}
 	}
@@ -245,6 +249,13 @@ func (b *batch) load(o *op) (loaded, error) {
 
 // completeFor reads the values of an entry that has none. It fails only if the op is to be parked.
 func (b *batch) completeFor(o *op, e *entry) error {
+	var room [cache.UsualSize]byte
+	if r, _, found := b.sh.s.cache.Find(o.key, room[:0]); found { // this saves a search of the index
+		if l, err := b.sh.s.recall(r, true, b.reader(o)); err == nil {
+			e.complete(l, nil)
+			return nil
+		}
+	}
 	l, err := b.read(o)
 	if errors.Is(err, errNotNow) {
 		return err

@@ -30,6 +30,8 @@ type Copy struct {
 	Corrupt bool
 	// Behind: writes that were meant for this replica were dropped while it was away. Its copy does not answer alone.
 	Behind bool
+	// SameNotes: the reader has named this copy by its digest with notes, so the store has left out the object.
+	SameNotes bool
 	// Round is the reap round of the partition in which the copy was read, or an earlier one. It travels with the object.
 	Round uint64
 }

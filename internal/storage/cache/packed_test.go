@@ -45,7 +45,7 @@ func drawMemory(t *rapid.T) (o, outline vclock.Object) {
 		}
 		outline.Siblings = append(outline.Siblings, s)
 	}
-	for i := range rapid.IntRange(0, 2).Draw(t, "retired") {
+	for i := range rapid.IntRange(0, 6).Draw(t, "retired") {
 		o.Retired = append(o.Retired, vclock.Retired{ID: vclock.WriteID{Key: [16]byte{byte(i)}, Client: true}, At: rapid.Int64().Draw(t, "at")})
 	}
 	outline.Retired = o.Retired
@@ -72,17 +72,20 @@ func TestPackedRecordsAreWhatTheyWere(t *testing.T) {
 			payload = ref[:]
 		}
 		h.Size = len(payload)
-		got := n.unpack(n.pack([]byte("before")[:0], h, payload, &o))
+		got, outline := n.unpack(n.pack([]byte("before")[:0], h, payload, &o))
 		if got.Header != h || string(got.Payload) != string(payload) {
 			t.Fatalf("%+v, want %+v with %q", got, h, payload)
 		}
-		if (len(got.outline) > 0) != h.Journaled {
-			t.Fatalf("an outline of %d bytes", len(got.outline))
+		if (len(outline) > 0) != h.Journaled {
+			t.Fatalf("an outline of %d bytes", len(outline))
 		}
 		if !h.Journaled {
 			return
 		}
-		got2 := n.object(got.outline, h.Own)
+		if (got.WithNotes == replica.WithNotes(h.Digest, o.Retired)) != o.MayLackNotes() {
+			t.Fatalf("%d notes give the digest %x", len(o.Retired), got.WithNotes)
+		}
+		got2 := n.object(outline, h.Own)
 		if len(got2.Context) == 0 {
 			got2.Context = nil
 		}
@@ -92,7 +95,7 @@ func TestPackedRecordsAreWhatTheyWere(t *testing.T) {
 		if !reflect.DeepEqual(got2, want) {
 			t.Fatalf("outline\n%+v, want\n%+v", got2, want)
 		}
-		if bare := n.unpack(n.pack(nil, h, payload, nil)); bare.Header != h || len(bare.outline) != 0 {
+		if bare, outline := n.unpack(n.pack(nil, h, payload, nil)); bare.Header != h || len(outline) != 0 {
 			t.Fatalf("without an outline: %+v, want %+v", bare, h)
 		}
 	})
