@@ -89,7 +89,7 @@ func (s shown) headers(h http.Header) {
 // validators sets what a client can make a request conditional on.
 func (s shown) validators(h http.Header, f form) {
 	if s.Version != "" {
-		h.Set("ETag", `"`+s.Version+string(f)+`"`)
+		h.Set("Etag", `"`+s.Version+string(f)+`"`) // Set would allocate to reach this spelling
 	}
 	h.Set("Last-Modified", s.LastModified().Time().Format(http.TimeFormat))
 }
