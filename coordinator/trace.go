@@ -40,6 +40,18 @@ func (s *getShell) traceAnswer(node ring.NodeID, a answer) {
 	s.trace.Add("answer", node, detail)
 }
 
+// traceEnd records how many replicas the read has heard. forWrite is as in GetRequest.
+func (s *getShell) traceEnd(forWrite bool) {
+	if s.trace == nil {
+		return
+	}
+	kind := "result"
+	if forWrite {
+		kind = "look"
+	}
+	s.trace.Add(kind, s.c.deps.Self, aboutRegion(s.region, fmt.Sprintf("%d of %d heard", s.core.heard(), s.n)))
+}
+
 // asking says what a replica is asked for, and why it and not another.
 func (s *getShell) asking(mode readMode, where peer.Locality, to ring.NodeID) string {
 	text := mode.String()

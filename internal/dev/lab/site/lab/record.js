@@ -27,6 +27,17 @@ function foundIn({ status, json }) {
 }
 
 /**
+ * The steps of a request. A write's own read of the old value is left out, because the lessons are about the write's copies.
+ * @param {Recorded['answer']} answer
+ */
+function stepsOf(answer) {
+  /** @type {import('../chart.js').Step[]} */
+  const trace = answer.json?.trace ?? [];
+  const [, endOfRead] = trace.filter((s) => s.kind === 'look');
+  return trace.slice(trace.indexOf(endOfRead) + 1);
+}
+
+/**
  * The nodes that were sent a copy, and have not confirmed it.
  * @param {import('../chart.js').Step[]} trace
  */
@@ -46,7 +57,7 @@ export async function record(run, { title, node, key, query, value }) {
   const start = performance.now();
   const answer = await run.send(node, `kv/lab/${encodeURIComponent(key)}?${query}&trace=1`, value === undefined
     ? { headers: { Accept: 'application/vnd.dunlin.object+json' }, show: true } : { method: 'PUT', body: value, show: true });
-  const trace = answer.json?.trace ?? [];
+  const trace = stepsOf(answer);
   // A node that had the same value before shows no change.
   let missing = unconfirmed(trace).filter((name) => value === undefined || !first.some((d) => d.name === name && valuesOf(d, key)?.includes(value)));
   const reachable = (/** @type {string} */ name) => name in before && !way(lab, actorOf(trace, node), name)?.cut;
@@ -74,8 +85,7 @@ export async function record(run, { title, node, key, query, value }) {
  * @param {Recorded} recorded
  */
 export function timelineOf({ answer, before }) {
-  /** @type {import('../chart.js').Step[]} */
-  const trace = answer.json?.trace ?? [];
+  const trace = stepsOf(answer);
   const plain = (/** @type {import('../chart.js').Step} */ { node, detail }) =>
     (detail?.startsWith('digest') ? `had ${before[node] ?? 'a copy'}` : detail?.split(':')[0]);
   return trace.length > 0 && timeline(trace.map((step) => (step.kind === 'answer' ? { ...step, detail: plain(step) } : step)));
