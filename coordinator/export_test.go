@@ -29,3 +29,25 @@ func (w World) LoseMergesTo(i int) {
 		return nil
 	})
 }
+
+// Fault is what happens to a call.
+type Fault = fault
+
+// SetFault chooses the fault of each call from now on.
+func (w World) SetFault(f func(from, to int, endpoint string) *Fault) { w.w.setFault(f) }
+
+// Value returns the place where a node holds the first value of a key.
+func (w World) Value(node int, key string) *[]byte {
+	n := w.w.nodes[node]
+	c, _ := n.Get(n.key(key))
+	return &c.Object.Siblings[0].Value
+}
+
+// Reap removes a key everywhere, as the reaper does with a tombstone.
+func (w World) Reap(key string) {
+	for _, n := range w.w.nodes {
+		n.mu.Lock()
+		delete(n.records, n.key(key))
+		n.mu.Unlock()
+	}
+}

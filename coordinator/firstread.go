@@ -20,8 +20,8 @@ type look struct {
 	own     vclock.Object // this node's copy, from before any other replica was asked
 }
 
-// Looked reports whether this node has read as the coordinator of a write. GetRequest.Precedes has then acted as Request. r may be nil.
-func (r *GetResult) Looked() bool { return r != nil && r.look != nil }
+// isLook reports whether this node has read as the coordinator of a write. r may be nil.
+func (r *GetResult) isLook() bool { return r != nil && r.look != nil }
 
 // lookIfCoordinating makes req the look of the write that it precedes, if this node will coordinate that write. nearest are the key's
 // primaries by their distance.
@@ -41,13 +41,13 @@ func knownDigest(own *answer, withNotes bool) vclock.Digest {
 	return own.digest
 }
 
-// hasLooked reports whether the caller's read serves as the write's look.
+// firstReadServes reports whether the caller's read serves as the write's look.
 //
 // The read must show no write that this node lacked. Such a write may have followed another attempt of the request, which was
 // acknowledged after the read had heard its replicas. This attempt would then replace the later write.
-func (s *putShell) hasLooked() bool {
+func (s *putShell) firstReadServes() bool {
 	read := s.req.Read
-	if !read.Looked() || read.look.request != s.req.Write.ID || read.look.epochs != s.op.epochs {
+	if !read.isLook() || read.look.request != s.req.Write.ID || read.look.epochs != s.op.epochs {
 		return false
 	}
 	heardEnough := !read.Degraded && read.primaries >= quorum.Count(s.req.R, read.N)

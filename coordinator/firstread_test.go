@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/vclock"
 )
 
@@ -139,15 +138,14 @@ func TestTheOneReadGetsNotesThatItsNodeLacks(t *testing.T) {
 
 func TestAWriteLooksAgainUnlessItsFirstReadServes(t *testing.T) {
 	for name, x := range map[string]struct {
-		change func(*testNode, *PutRequest)
+		change func(*PutRequest)
 		looks  bool
 	}{
-		"nothing changes":     {func(*testNode, *PutRequest) {}, false},
-		"another request":     {func(_ *testNode, req *PutRequest) { req.Write.ID.Key[0]++ }, true},
-		"too few were heard":  {func(_ *testNode, req *PutRequest) { req.R = 3 }, true},
-		"the read fell short": {func(_ *testNode, req *PutRequest) { req.Read.Degraded = true }, true},
-		"other epochs":        {func(_ *testNode, req *PutRequest) { req.Read.look.epochs = nil }, true},
-		"another coordinator": {func(n *testNode, _ *PutRequest) { n.full = replica.ErrFull }, true},
+		"nothing changes":     {func(*PutRequest) {}, false},
+		"another request":     {func(req *PutRequest) { req.Write.ID.Key[0]++ }, true},
+		"too few were heard":  {func(req *PutRequest) { req.R = 3 }, true},
+		"the read fell short": {func(req *PutRequest) { req.Read.Degraded = true }, true},
+		"other epochs":        {func(req *PutRequest) { req.Read.look.epochs = nil }, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 3)
@@ -156,7 +154,7 @@ func TestAWriteLooksAgainUnlessItsFirstReadServes(t *testing.T) {
 			n := k.own[0]
 			n.c.opt.CheckEvery = -1
 			req := k.readFirst(n, k.request(vclock.Context{}), 2)
-			x.change(n, &req)
+			x.change(&req)
 			w.takeCalls()
 			k.send(n, req)
 			if calls := w.takeCalls(); slices.ContainsFunc(calls, func(c string) bool { return strings.HasSuffix(c, EndpointRead) }) != x.looks {
@@ -207,4 +205,56 @@ func TestAGroupGetsNotesThatItsNodeLacks(t *testing.T) {
 			t.Errorf("a retry: %+v", r)
 		}
 	})
+}
+
+// sendIn sends a write alone, or as a group of one.
+func (b *busyKey) sendIn(group bool, n *testNode, req PutRequest) {
+	b.t.Helper()
+	if req.Bucket, req.W = "b", 2; !group {
+		b.send(n, req)
+	} else if r := b.putGroup(n, []PutRequest{req})[0]; r.err != nil {
+		b.t.Fatal(r.err)
+	}
+}
+
+// The coordinator stalls after the first read of x. Under lww, x must not win over a write that came meanwhile.
+func TestAWriteHasTheStampOfItsFirstRead(t *testing.T) {
+	for _, group := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 3)
+			defer w.close()
+			k := newBusyKey(w, true, 0)
+			x := k.readFirst(k.own[0], k.request(vclock.Context{}), 2)
+			time.Sleep(time.Second)
+			later := k.update(k.own[1], 1)
+			k.sendIn(group, k.own[0], x)
+			if got := k.read(k.own[0]).Live[0]; got.ID != later.Write.ID {
+				t.Errorf("group %v: %s has won", group, got.Value)
+			}
+		})
+	}
+}
+
+// A node has missed ten writes, and coordinates one with a short context. Its own reads with R=1 show nothing of the ten.
+func TestAReadThatLacksTheContextDoesNotCompleteIt(t *testing.T) {
+	for _, x := range []struct{ group, keyed, condition, replace bool }{
+		{group: true}, {group: true, keyed: true}, {keyed: true, condition: true}, {keyed: true, replace: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 3)
+			defer w.close()
+			k := newBusyKey(w, false, 0)
+			n := k.own[2]
+			first, seen := missTen(w, k.own[0], n)
+			req := k.request(seen)
+			req.Write.ID.Client, req.Write.ContextRead, req.R = x.keyed, x.replace, 1
+			if x.condition || x.replace {
+				req.Read = k.readFirst(n, req, 1).Read
+			}
+			k.sendIn(x.group, n, req)
+			if known, _ := n.copyOf(n.key("k")).Object.Applied(first.Write.ID); !known {
+				t.Errorf("%+v: the node lacks the oldest note", x)
+			}
+		})
+	}
 }

@@ -103,3 +103,10 @@ func TestAnAnswerCoversAllCopiesOfItsWrite(t *testing.T) {
 		}
 	}
 }
+
+// A session under lww gives its write a context that has only a stamp.
+func TestAUnionKeepsALoneStamp(t *testing.T) {
+	if got := union(vclock.Context{Stamp: 9}, vclock.Context{Stamp: 3}); got.Stamp != 9 {
+		t.Errorf("stamp %d", got.Stamp)
+	}
+}

@@ -79,7 +79,8 @@ func TestATraceShowsTheFirstRead(t *testing.T) {
 			kinds = append(kinds, s.Kind)
 		}
 	}
-	if got, want := strings.Join(kinds, " "), "look answer ask ask answer answer look mint send send answer answer answer result"; got != want {
+	const want = "look answer ask ask answer answer look mint send send answer answer answer result"
+	if got := strings.Join(kinds, " "); got != want {
 		t.Errorf("the steps are %q, want %q", got, want)
 	}
 }
