@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"slices"
 
 	"github.com/dunlindb/dunlin/api/web"
 	"github.com/dunlindb/dunlin/internal/peer"
@@ -34,6 +35,23 @@ func (a *api) traceJSON(t *peer.Trace) []traceJSON {
 		out = append(out, traceJSON{e.At.Microseconds(), a.nameOf(e.Node), e.Kind, e.Detail})
 	}
 	return out
+}
+
+// roomForHeaders is what nginx reads of an answer's headers by default, less the lines that are added after the trace.
+const roomForHeaders = 4<<10 - 300
+
+// setTrace sets the trace's header. It leaves out a write's first read if the headers would get too long for a proxy.
+func setTrace(h http.Header, steps []traceJSON) {
+	for {
+		h.Set(headerTrace, string(web.EncodeJSON(steps)))
+		var all bytes.Buffer
+		must(h.Write(&all))
+		end := slices.IndexFunc(steps, func(s traceJSON) bool { return s.Kind == peer.StepHeard })
+		if end < 0 || all.Len() <= roomForHeaders {
+			return
+		}
+		steps = steps[end+1:]
+	}
 }
 
 // traced makes a handler obey trace=1: the answer has the time line of the request in its header. If the client accepts JSON,
@@ -67,7 +85,7 @@ func (a *api) tracedProblem(w http.ResponseWriter, t *peer.Trace, p *web.Problem
 		p.Extend("trace", a.traceJSON(t))
 		return p
 	}
-	w.Header().Set(headerTrace, string(web.EncodeJSON(a.traceJSON(t))))
+	setTrace(w.Header(), a.traceJSON(t))
 	return p
 }
 
@@ -89,7 +107,7 @@ func (t *traceWriter) WriteHeader(status int) {
 	}
 	t.status = status
 	if !t.json {
-		t.Header().Set(headerTrace, string(web.EncodeJSON(t.api.traceJSON(t.trace))))
+		setTrace(t.Header(), t.api.traceJSON(t.trace))
 		t.ResponseWriter.WriteHeader(status)
 	}
 }

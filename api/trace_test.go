@@ -3,6 +3,7 @@ package api
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 )
@@ -62,5 +63,17 @@ func TestTraceInHeaderOrBody(t *testing.T) {
 	}
 	if h := w.want(404, "GET", "/kv/b/k?trace=0", "").Header().Get("Dunlin-Trace"); h != "" {
 		t.Errorf("a trace that nobody asked for: %s", h)
+	}
+}
+
+func TestOnlyALongHeaderLeavesOutTheFirstRead(t *testing.T) {
+	steps := []traceJSON{{Kind: "look", Detail: strings.Repeat("x", 1000)}, {Kind: "heard"}, {Kind: "mint"}, {Kind: "result"}}
+	for context, want := range map[int]int{2500: 4, 3000: 2, 5000: 2} {
+		h := http.Header{headerContext: {strings.Repeat("c", context)}}
+		setTrace(h, steps)
+		var got []traceJSON
+		if err := json.Unmarshal([]byte(h.Get(headerTrace)), &got); err != nil || len(got) != want || got[want-1].Kind != "result" {
+			t.Errorf("beside a context of %d bytes: %.20v, %v", context, got, err)
+		}
 	}
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/dunlindb/dunlin/vclock"
 )
 
-// The kinds of this package's steps in a peer.Trace are forward, look, mint, send, hint, ask, fetch, hedge, answer, repair and result.
+// The kinds of this package's steps in a peer.Trace are forward, look, mint, send, hint, ask, fetch, hedge, answer, repair, heard
+// and result.
 
 // traceCall records a call to another node, with the node's region if there are several.
 func traceCall(t *peer.Trace, kind string, e *ring.Epochs, to ring.NodeID) {
@@ -47,7 +48,7 @@ func (s *getShell) traceEnd(forWrite bool) {
 	}
 	kind := "result"
 	if forWrite {
-		kind = "look"
+		kind = peer.StepHeard
 	}
 	s.trace.Add(kind, s.c.deps.Self, aboutRegion(s.region, fmt.Sprintf("%d of %d heard", s.core.heard(), s.n)))
 }

@@ -79,7 +79,7 @@ func TestATraceShowsTheFirstRead(t *testing.T) {
 			kinds = append(kinds, s.Kind)
 		}
 	}
-	const want = "look answer ask ask answer answer look mint send send answer answer answer result"
+	const want = "look answer ask ask answer answer heard mint send send answer answer answer result"
 	if got := strings.Join(kinds, " "); got != want {
 		t.Errorf("the steps are %q, want %q", got, want)
 	}

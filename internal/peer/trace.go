@@ -25,6 +25,9 @@ type TraceEvent struct {
 	Detail string
 }
 
+// StepHeard is the kind of step that ends a write's first read, on the node that the client asked.
+const StepHeard = "heard"
+
 const (
 	maxTraceEvents = 256
 	maxTraceDetail = 4096

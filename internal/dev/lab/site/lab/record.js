@@ -33,8 +33,7 @@ function foundIn({ status, json }) {
 function stepsOf(answer) {
   /** @type {import('../chart.js').Step[]} */
   const trace = answer.json?.trace ?? [];
-  const [, endOfRead] = trace.filter((s) => s.kind === 'look');
-  return trace.slice(trace.indexOf(endOfRead) + 1);
+  return trace.slice(trace.findIndex((s) => s.kind === 'heard') + 1);
 }
 
 /**
