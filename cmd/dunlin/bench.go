@@ -113,6 +113,7 @@ func (c *benchCmd) spec() (loadgen.Spec, error) {
 	spec := loadgen.Spec{
 		Connections: c.Connections, Rate: c.Rate, Mix: c.Mix, Dist: c.Dist, Keys: c.Keys, ValueSize: c.ValueSize,
 		Warmup: c.Warmup, Duration: c.Duration, Ops: c.Ops, Seed: c.Seed, Verify: c.Verify, Arrivals: c.Arrivals, Theta: c.Theta,
+		ClientWrites: c.ClientWrites,
 	}
 	if err := spec.Validate(); err != nil {
 		if field, ok := errors.AsType[*loadgen.Invalid](err); ok {

@@ -45,6 +45,8 @@ type Spec struct {
 	Ops         int64         `json:"ops,omitempty"`         // measured operations; 0: until Duration
 	Seed        uint64        `json:"seed"`                  // the same seed draws the same keys, kinds and sizes
 	Verify      bool          `json:"verify"`                // values that are read must be such as the load writes
+	// ClientWrites records for the report that the target writes as Dunlin's clients do.
+	ClientWrites bool `json:"client_writes,omitempty"`
 }
 
 // Invalid is a setting of a Spec that cannot be used.
@@ -98,6 +100,9 @@ func (s Spec) String() string {
 	loop := fmt.Sprintf("closed loop of %d connections", s.Connections)
 	if s.Rate > 0 {
 		loop = fmt.Sprintf("open loop of %g/s (%s arrivals) over %d connections", s.Rate, s.Arrivals, s.Connections)
+	}
+	if s.ClientWrites {
+		loop += ", client writes"
 	}
 	return fmt.Sprintf("%v, %s over %d keys, values of %v bytes, %s", s.Mix, s.Dist, s.Keys, s.ValueSize, loop)
 }
