@@ -252,7 +252,8 @@ func TestAReadThatLacksTheContextDoesNotCompleteIt(t *testing.T) {
 				req.Read = k.readFirst(n, req, 1).Read
 			}
 			k.sendIn(x.group, n, req)
-			if known, _ := n.copyOf(n.key("k")).Object.Applied(first.Write.ID); !known {
+			own, _ := n.Get(n.key("k"))
+			if known, _ := own.Object.Applied(first.Write.ID); !known {
 				t.Errorf("%+v: the node lacks the oldest note", x)
 			}
 		})
