@@ -48,6 +48,7 @@ type testNode struct {
 	begun   atomic.Int64
 	ended   atomic.Int64
 	learns  atomic.Int64
+	left    atomic.Bool // it is a member of no epoch
 	unlearn atomic.Bool // Learn fails
 	begins  func()      // called before an operation begins
 	merging func()      // called in a merge
@@ -141,6 +142,9 @@ func (w *world) primaries(key string) (own []*testNode, other *testNode) {
 }
 
 func (n *testNode) Epochs() *ring.Epochs {
+	if n.left.Load() {
+		return nil
+	}
 	if e := n.epochs.Load(); e != nil {
 		return e
 	}
@@ -163,6 +167,9 @@ func (n *testNode) Begin() (*ring.Epochs, func()) {
 
 // Learn takes what the other node knows.
 func (n *testNode) Learn(ctx context.Context, from ring.NodeID, epoch uint64) error {
+	if n.left.Load() {
+		return peer.ErrNoLayout
+	}
 	n.learns.Add(1)
 	if n.Epochs().Newest().Epoch() >= epoch {
 		return nil
