@@ -93,6 +93,9 @@ func TestFrozenFileSystem(t *testing.T) {
 			return nil
 		})
 	}
+	for _, p := range f.nodes { // a frozen node could not store the layout that makes the bucket strong
+		says(t, p, "/kv/sick-strong/absent", 404, "")
+	}
 	keepWriting(t, f.nodes[0])
 	for round := range 3 {
 		x.Label = fmt.Sprint("r", round)
