@@ -38,18 +38,22 @@ func (c *Cluster) StrongAtRisk(next ring.Layout) ([]string, error) {
 // are Plan's and Change's.
 func (c *Cluster) Apply(ctx context.Context, req epochs.Request) (ring.Layout, error) {
 	if req.Force && req.Action == epochs.ActionRemove {
-		return c.force(ctx, strings.Split(req.Node, ","))
+		return c.force(ctx, strings.Split(req.Node, ","), nil)
 	}
 	if req.Action == epochs.ActionJoin {
 		return ring.Layout{}, epochs.Refuse("a node joins by itself: start it with a member among its seeds")
 	}
-	return c.Change(ctx, req.String(), func(_ ring.Layout, live []ring.Layout) (ring.Layout, error) {
+	plan := func(_ ring.Layout, live []ring.Layout) (ring.Layout, error) {
 		next, err := c.planner().Next(req, live)
 		if err == nil && !req.AtRisk {
 			err = epochs.KeepsStrong(live, next)
 		}
 		return next, err
-	})
+	}
+	if req.Action == epochs.ActionRemove || req.Action == epochs.ActionReplace {
+		return survivors{c}.giveUp(ctx, req.String(), plan)
+	}
+	return c.Change(ctx, req.String(), plan)
 }
 
 // planner returns a Planner that sees other nodes as this node does.

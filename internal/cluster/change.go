@@ -175,7 +175,12 @@ func (c *Cluster) decideNext(ctx context.Context, l ring.Layout, value []byte, p
 			return paxos.Result{}, fmt.Errorf("%w, and by now %v. Epoch %d may or may not be decided: check dunlin status once the members answer", ErrNoMajority, err, l.Epoch+1)
 		}
 		if ctx.Err() != nil || c.forcing.Load() > 0 {
-			return paxos.Result{}, fmt.Errorf("%w: epoch %d needs %d of %d members; whether it was decided shows once they answer. If so many are lost for good, see dunlin remove --force%s", ErrNoMajority, l.Epoch+1, len(acceptors)/2+1, len(acceptors), c.refusedBy(l, refusals))
+			advice := ""
+			if epochs.Attend(l, c.Alive) == epochs.NoMajority {
+				advice = ". If so many are lost for good, see dunlin remove --force"
+			}
+			return paxos.Result{}, fmt.Errorf("%w: epoch %d needs the votes of %d of %d members; whether it was decided shows once they vote%s%s",
+				ErrNoMajority, l.Epoch+1, len(acceptors)/2+1, len(acceptors), advice, c.refusedBy(l, refusals))
 		}
 		if err := p.Restart(); err != nil {
 			return paxos.Result{}, err

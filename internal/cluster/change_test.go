@@ -273,7 +273,8 @@ func TestAWipedMemberIsReplaced(t *testing.T) {
 				wiped.Self, wiped.Replace = nodeID("b, wiped"), auto
 				b := w.start(wiped, addrOf(2))
 				if !auto {
-					w.awaitText(time.Minute, b, "dunlin replace b", "--replace")
+					w.awaitText(time.Minute, b, "dunlin replace b")
+					w.awaitDown(nodes[2:], nodes[1])
 					apply(t, nodes[2], epochs.Request{Action: epochs.ActionReplace, Node: "b"})
 				}
 				w.awaitEpoch(time.Minute, 2, nodes[0], b, nodes[2])

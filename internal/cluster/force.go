@@ -64,8 +64,14 @@ func (c *Cluster) decidedState() epochs.State {
 	return c.state.Clone()
 }
 
-// force makes a forced removal. Errors wrap ErrRequest or ring.ErrInvalid, with nothing decided, or ErrNotPrepared.
-func (c *Cluster) force(ctx context.Context, names []string) (ring.Layout, error) {
+// notAgreed marks a refusal that rests on the answers of the remaining members. None has stored the removal, and they may be asked again.
+type notAgreed struct{ error }
+
+func (e notAgreed) Unwrap() error { return e.error }
+
+// force makes a forced removal. Unless allowed is nil, it may refuse the plan, which builds on all epochs that the remaining members know.
+// Errors wrap ErrRequest or ring.ErrInvalid, with nothing decided, or ErrNotPrepared.
+func (c *Cluster) force(ctx context.Context, names []string, allowed func([]ring.Layout, ring.Layout) error) (ring.Layout, error) {
 	c.forcing.Add(1)
 	defer c.forcing.Add(-1)
 	select {
@@ -78,7 +84,7 @@ func (c *Cluster) force(ctx context.Context, names []string) (ring.Layout, error
 		return ring.Layout{}, epochs.Refuse("%w", err)
 	}
 	if err := c.hearAll(ctx); err != nil {
-		return ring.Layout{}, err
+		return ring.Layout{}, notAgreed{err}
 	}
 	s := c.decidedState()
 	next, err := c.planner().Force(names, s.Layouts)
@@ -94,11 +100,17 @@ func (c *Cluster) force(ctx context.Context, names []string) (ring.Layout, error
 	if err := c.mayForce(*s.Newest(), next); err != nil {
 		return ring.Layout{}, err
 	}
+	if allowed != nil {
+		if err := allowed(s.Layouts, next); err != nil {
+			return ring.Layout{}, notAgreed{err}
+		}
+	}
 	if older := c.withEarlierPrograms(next); len(older) > 0 {
-		return ring.Layout{}, epochs.Refuse("%s would not wait until all have stored the removal: restart it with this release; if it has just started, ask again", strings.Join(older, ", "))
+		return ring.Layout{}, notAgreed{epochs.Refuse("%s would not wait until all have stored the removal: "+
+			"restart it with this release; if it has just started, ask again", strings.Join(older, ", "))}
 	}
 	if err := c.gatherPromises(ctx, next); err != nil {
-		return ring.Layout{}, err
+		return ring.Layout{}, notAgreed{err}
 	}
 	s.Layouts = append(s.Layouts, next)
 	err = c.storeDecided(s)
@@ -116,8 +128,9 @@ func (c *Cluster) force(ctx context.Context, names []string) (ring.Layout, error
 	if err := c.awaitForced(ctx, next); err != nil {
 		return next, err
 	}
-	c.log.Warn("a majority of the members was removed with --force, so writes that only they held are lost; "+
-		"wipe their data before they return", "op", "force", "epoch", next.Epoch, "lineage", lineageText(next.Lineages), "members", epochs.Names(next), "given_up", strings.Join(names, ","))
+	c.log.Warn("members were removed without a vote, so writes that only they held are lost; "+
+		"move their directories aside before they return", "op", "force", "epoch", next.Epoch,
+		"lineage", lineageText(next.Lineages), "members", epochs.Names(next), "given_up", strings.Join(names, ","))
 	return next, nil
 }
 
@@ -130,7 +143,7 @@ func (c *Cluster) mayForce(now, next ring.Layout) error {
 	left := now
 	left.Members = slices.DeleteFunc(slices.Clone(now.Members), func(m ring.Member) bool { return next.IsRemoved(m.ID) })
 	if len(left.Members) > 0 {
-		return epochs.Refuse("%s leaves the cluster, so it cannot force a removal: ask one of %s", c.cfg.Name, epochs.Names(left))
+		return epochs.Refuse("%s leaves the cluster, so it cannot remove members without a vote: ask one of %s", c.cfg.Name, epochs.Names(left))
 	}
 	if r := c.Ring(); r != nil {
 		if _, holds := r.Layout().Member(c.cfg.Self); holds {

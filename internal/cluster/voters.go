@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
 )
 
@@ -19,6 +20,7 @@ import (
 // The first start of a directory needs no such majority: every copy of the directory knows that start. A copy that was made while the node ran
 // knows the latest start, too. The others refuse it all the same: each vote leaves a frame in the journal, see frames.go.
 
+// errUnknownStart travels as text, also from released nodes, so its words must not change.
 var errUnknownStart = errors.New("too few members know of this start")
 
 // noteMet notes that a peer answered a call: it has accepted this process's hello, and with it stored its start id.
@@ -57,8 +59,9 @@ func (c *Cluster) knownToVotersLocked() error {
 		names[i] = m.Name
 	}
 	slices.Sort(names)
-	return fmt.Errorf("this node does not vote: %w: %d of the %d other members must have answered it since it started, and %s did not: start them, or, if they are lost for good, see dunlin remove --force",
-		errUnknownStart, others/2+1, others, strings.Join(names, ", "))
+	alive := func(id ring.NodeID) bool { return id == c.cfg.Self || c.peers[id] != nil && c.peers[id].alive }
+	return fmt.Errorf("this node does not vote: %w: %d of the %d other members must have answered it since it started, and %s did not: %s",
+		errUnknownStart, others/2+1, others, strings.Join(names, ", "), epochs.VoteAdvice(c.state.Layouts, alive))
 }
 
 // votelessAfter is how long after its start a node tells that it cannot vote. Mostly the others answer within seconds.

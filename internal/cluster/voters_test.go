@@ -66,7 +66,7 @@ func TestVotesAfterARestartOfAll(t *testing.T) {
 
 		restart(2)
 		w.awaitWhole(time.Minute, nodes...)
-		if err := weigh(t, nodes[0], 7); err == nil || !strings.Contains(err.Error(), "c did not") || !strings.Contains(err.Error(), "dunlin remove --force") {
+		if err := weigh(t, nodes[0], 7); err == nil || !strings.Contains(err.Error(), "c did not") || !strings.Contains(err.Error(), "`dunlin remove c`") {
 			t.Fatal(err)
 		}
 		apply(t, nodes[0], forced("c"))
@@ -151,7 +151,7 @@ func TestNobodyVotesForAnUnreadableLayout(t *testing.T) {
 	})
 }
 
-// One of three is lost for good, and another one was restarted. Whoever is asked to remove the lost one says what to do, and the
+// One of three is lost for good, and another one was restarted. Whoever is asked for another change says what to do, and the
 // restarted one says so by itself.
 func TestWhoIsAskedTellsWhyTheOthersDoNotVote(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
@@ -164,18 +164,16 @@ func TestWhoIsAskedTellsWhyTheOthersDoNotVote(t *testing.T) {
 		w.awaitWhole(time.Minute, left...)
 		w.awaitDown(left, nodes[2])
 		for _, c := range left {
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-			defer cancel()
-			_, err := c.Apply(ctx, epochs.Request{Action: epochs.ActionRemove, Node: "c"})
+			err := weigh(t, c, 2)
 			if asked := errors.Is(err, epochs.ErrRequest); asked != (c == left[1]) { // the other one does not know whether it was decided
 				t.Errorf("%s: %v", c.cfg.Name, err)
 			}
-			if err == nil || !strings.Contains(err.Error(), "c did not: start them, or, if they are lost for good, see dunlin remove --force") {
+			if err == nil || !strings.Contains(err.Error(), "`dunlin remove c`") || strings.Contains(err.Error(), "--force") {
 				t.Errorf("%s: %v", c.cfg.Name, err)
 			}
 		}
 		poll.Eventually(w.t, time.Minute, "b says so by itself", func() bool { return strings.Contains(left[1].Voteless(), "c did not") })
-		apply(t, left[0], forced("c"))
+		apply(t, left[0], removal("c"))
 		w.awaitEpoch(time.Minute, 2, left...)
 		if a, b := left[0].Voteless(), left[1].Voteless(); a+b != "" {
 			t.Errorf("still: %s%s", a, b)

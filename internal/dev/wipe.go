@@ -26,8 +26,8 @@ func (f *flock) wipe(name string) error {
 	return nil
 }
 
-// undoWipes gives the nodes their directories back that an earlier dev has wiped and not replaced. No node could replace them now,
-// because two restarted members of three do not vote until the third has answered.
+// undoWipes gives the nodes their directories back that an earlier dev has wiped and not replaced. --replace would wait for an
+// operator now, because two restarted members of three do not vote until the third has answered.
 func (f *flock) undoWipes() error {
 	for _, n := range f.nodes {
 		if old, _ := os.ReadDir(n.Data + wipedSuffix); len(old) == 0 || exists(n.Data) {

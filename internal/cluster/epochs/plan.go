@@ -54,6 +54,9 @@ func (p Planner) Next(req Request, live []ring.Layout) (ring.Layout, error) {
 	}
 	m, err := named(live, req.Node, req.Action == ActionReplace)
 	if err != nil {
+		if req.Action == ActionReplace {
+			err = fmt.Errorf("%w. If the member was removed already, its new node joins by itself: see dunlin status --watch", err)
+		}
 		return ring.Layout{}, err
 	}
 	switch req.Action {

@@ -1,0 +1,131 @@
+package cluster
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
+	"github.com/dunlindb/dunlin/internal/cluster/paxos"
+	"github.com/dunlindb/dunlin/ring"
+)
+
+// survivors are the members that answer while others are down. In a bare majority, a restart of one survivor leaves too few votes for
+// any change. An operator's remove or replace then makes a forced removal (FORCE.md, "After a survivor's restart").
+type survivors struct{ c *Cluster }
+
+// giveUp carries out an operator's remove or replace: by a vote if the survivors can vote, and else by force. Errors are those of
+// Change and force.
+func (v survivors) giveUp(ctx context.Context, what string, plan planFunc) (ring.Layout, error) {
+	c := v.c
+	var obstacle error
+	for c.mayDecide() == nil {
+		s := c.live()
+		next, err := plan(*s.Newest(), s.Layouts)
+		if err != nil {
+			return ring.Layout{}, err
+		}
+		if err = v.missingVotes(ctx, *s.Newest()); err == nil {
+			break
+		}
+		if errors.Is(err, errUnknownStart) || errors.Is(err, errPromised) { // the latter: this node has stored the removal already
+			allowed := func(live []ring.Layout, next ring.Layout) error { return epochs.MaySkipVote(live, next, c.Alive) }
+			if err := allowed(s.Layouts, next); err != nil {
+				return ring.Layout{}, err
+			}
+			var made ring.Layout
+			if made, err = c.force(ctx, removedBy(next, *s.Newest()), allowed); !errors.As(err, new(notAgreed)) {
+				return made, err
+			}
+		}
+		// A survivor is still starting, has missed a message, or has not noticed the death yet.
+		if obstacle == nil || ctx.Err() == nil {
+			obstacle = err
+		}
+		select {
+		case <-time.After(joinRetry/2 + c.jitter(joinRetry/2)):
+		case <-ctx.Done():
+			return ring.Layout{}, obstacle
+		}
+	}
+	return c.Change(ctx, what, plan)
+}
+
+// removedBy lists the ids that next removes after now. A name could stand for the member's replacement by the time it is used.
+func removedBy(next, now ring.Layout) (ids []string) {
+	for _, id := range next.Removed {
+		if !now.IsRemoved(id) {
+			ids = append(ids, id.String())
+		}
+	}
+	return ids
+}
+
+// missingVotes returns nil unless the survivors are a bare majority of l, and one of them does not vote now. The error wraps
+// ErrNoMajority, and errUnknownStart if a restart is the cause.
+//
+// The question is a ballot for the epoch of l. That epoch is decided, so the ballot changes nothing, and released nodes answer it.
+func (v survivors) missingVotes(ctx context.Context, l ring.Layout) error {
+	c := v.c
+	if epochs.Attend(l, c.Alive) != epochs.BareMajority {
+		return nil
+	}
+	var run [16]byte
+	_, _ = rand.Read(run[:]) // never fails
+	p, err := paxos.New(l.Epoch, run, [][16]byte{c.cfg.Self}, l.Encode(), 0)
+	if err != nil {
+		return err
+	}
+	ballot := p.Request()
+	asked := slices.DeleteFunc(slices.Clone(l.Members), func(m ring.Member) bool { return m.ID == c.cfg.Self || !c.Alive(m.ID) })
+	err = c.askAll(ctx, append(asked, c.cfg.self()), func(ctx context.Context, m ring.Member) error {
+		_, err := c.callVote(ctx, m.ID, ballot)
+		if err != nil && strings.Contains(err.Error(), errUnknownStart.Error()) {
+			return errUnknownStart
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrNoMajority, err)
+	}
+	return nil
+}
+
+// mayAdmit returns the error of admit for one request. For a node with --replace, it first asks the other survivors. That node never
+// causes a forced removal, so if they cannot vote, the error says what an operator has to do.
+func (v survivors) mayAdmit(ctx context.Context, s epochs.State, j *joinRequest) error {
+	c, newest := v.c, *s.Newest()
+	if old, taken := c.namesake(j.member.Name, newest, s.Layouts); j.replace && taken && !c.Alive(old.ID) {
+		ctx, cancel := context.WithTimeout(ctx, voteTimeout*3/4) // the node waits voteTimeout for the answer
+		defer cancel()
+		j.risky = v.risksWrites(ctx, s, old.ID)
+		if epochs.Attend(newest, c.Alive) == epochs.NoMajority || errors.Is(v.missingVotes(ctx, newest), errUnknownStart) {
+			return fmt.Errorf("too few members can vote on --replace: %s", epochs.VoteAdvice(s.Layouts, c.Alive))
+		}
+	}
+	_, err := c.admit(newest, s.Layouts, []joinRequest{*j})
+	return err
+}
+
+// risksWrites reports whether giving up the member lost risks default writes. It calls the other members, because gossip reports two
+// simultaneous deaths some seconds apart.
+func (v survivors) risksWrites(ctx context.Context, s epochs.State, lost ring.NodeID) bool {
+	c := v.c
+	var answered sync.Map
+	var calls sync.WaitGroup
+	for _, id := range s.WaitedFor() {
+		calls.Go(func() {
+			if id == c.cfg.Self || c.Alive(id) && c.fetch(ctx, id) == nil {
+				answered.Store(id, true)
+			}
+		})
+	}
+	calls.Wait()
+	e := c.Epochs()
+	return e == nil || epochs.RisksDefaultWrites(e.Rings(), lost, func(id ring.NodeID) bool { _, ok := answered.Load(id); return ok })
+}
