@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
-	"github.com/dunlindb/dunlin/internal/command/stuck"
 )
 
 // changeFlags are those of every command that changes the members of a cluster.
@@ -126,6 +125,10 @@ func (c *changeFlags) change(ctx context.Context, s *streams, ch client.Change) 
 			return err
 		}
 	}
+	before, err := cluster.Members(ctx)
+	if err != nil {
+		return plain(err)
+	}
 	epoch, err := cluster.Apply(ctx, ch)
 	if errors.Is(err, client.ErrOutcomeUnknown) {
 		return fmt.Errorf("%w; dunlin status --watch shows whether the change is under way", err)
@@ -137,7 +140,7 @@ func (c *changeFlags) change(ctx context.Context, s *streams, ch client.Change) 
 	if c.NoWait {
 		return nil
 	}
-	return awaitChange(ctx, s, cluster, epoch)
+	return decidedChange{s, cluster, ch, plan, before}.finish(ctx, epoch)
 }
 
 // confirm reads a yes from a person.
@@ -262,37 +265,4 @@ func size(bytes int64) string {
 		return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20))
 	}
 	return fmt.Sprintf("%.1f KiB", float64(bytes)/(1<<10))
-}
-
-const changePause = 500 * time.Millisecond
-
-// awaitChange prints how far the change is until no older epoch lives.
-func awaitChange(ctx context.Context, s *streams, cluster *client.Client, epoch uint64) error {
-	last := ""
-	var waiting stuck.Detector
-	for {
-		t, err := cluster.Transfers(ctx)
-		switch {
-		case err != nil && ctx.Err() == nil:
-			return plain(err)
-		case ctx.Err() != nil:
-			return errors.New("the change continues in the background; see dunlin status --watch")
-		case t.Epoch >= epoch && !t.Changing:
-			fmt.Fprintf(s.out, "done: epoch %d\n", t.Epoch)
-			return nil
-		}
-		if line := "waiting for those " + strings.Join(t.WaitingFor, "; "); line != last && len(t.WaitingFor) > 0 {
-			fmt.Fprintln(s.err, line)
-			last = line
-		}
-		if err := waiting.Change(ctx, cluster, t); errors.Is(err, stuck.ErrNoQuorum) {
-			return fmt.Errorf("the change to epoch %d has not finished: %w; compare dunlin status at several nodes", t.Epoch, err)
-		} else if err != nil {
-			return fmt.Errorf("the change to epoch %d has not finished: %w; it continues when the member is back, or after dunlin remove; see dunlin status --watch", t.Epoch, err)
-		}
-		select {
-		case <-time.After(changePause):
-		case <-ctx.Done():
-		}
-	}
 }

@@ -30,13 +30,7 @@ func TestManualOfReplacing(t *testing.T) {
 	for i := range keys {
 		expect(t, 204, "PUT", n1.url(fmt.Sprintf("/kv/b/k%d?w=3", i)), "v")
 	}
-	dunlin := func(args []string) (string, error) {
-		code, out, errs := run(t, []string{"DUNLIN_URL=" + n1.url("")}, args...)
-		if code != 0 {
-			return "", fmt.Errorf("exit code %d: %s%s", code, out, errs)
-		}
-		return out, nil
-	}
+	dunlin := commandsAt(t, n1)
 	f.signal(n3, syscall.SIGKILL)
 	followReplacement(t, steps[:1], dunlin)
 
@@ -55,6 +49,17 @@ func TestManualOfReplacing(t *testing.T) {
 	f.signal(f.nodes[1], syscall.SIGKILL)
 	for i := range keys {
 		expect(t, 200, "GET", n3.url(fmt.Sprintf("/kv/b/k%d?r=1", i)), "")
+	}
+}
+
+// commandsAt returns a function that runs a command with the URL of p, and returns what the command prints.
+func commandsAt(t *testing.T, p *process) func(args []string) (string, error) {
+	return func(args []string) (string, error) {
+		code, out, errs := run(t, []string{"DUNLIN_URL=" + p.url("")}, args...)
+		if code != 0 {
+			return "", fmt.Errorf("exit code %d: %s%s", code, out, errs)
+		}
+		return out, nil
 	}
 }
 
