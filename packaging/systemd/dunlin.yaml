@@ -13,8 +13,8 @@ gossip: 127.0.0.1:8200
 loopback-hosts: on
 trusted-hosts: private
 
-# For a cluster of several machines, delete rpc and gossip above, and set the following BEFORE the first start.
-# A node that has started alone stays a cluster of its own until you empty its data directory.
+# A node that has started alone can grow into a cluster, and keeps its name and its data: see "From one node to three" in the manual.
+# To found a new cluster of several machines, delete rpc and gossip above, and set the following before their first start.
 # "dunlin cert" makes the files. The user dunlin must be able to read them.
 #
 # name: n1
