@@ -35,6 +35,8 @@ var changes = []fault{
 	{"region drop", (*strike).dropRegion},
 	{"region lost", (*strike).loseRegion},
 	{"cancel join", (*strike).cancelJoin},
+	{"restart first", (*strike).restartFirst},
+	{"unmounted", (*strike).unmounted},
 }
 
 // See firstFaults.

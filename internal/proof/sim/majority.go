@@ -126,7 +126,7 @@ func (w *world) memberOf(m *member) (*member, error) {
 func (w *world) forced() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.counts["force"] > 0
+	return w.counts["force"] > 0 || w.lineages > 0
 }
 
 // countsIn says who counts a machine among the members that are or were.

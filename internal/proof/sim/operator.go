@@ -54,9 +54,8 @@ func (w *world) told(change, body string) (epoch uint64) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if strings.Contains(change, "force=true") { // what those that were lost decided by themselves is gone with them
-		maps.DeleteFunc(w.won, func(epoch uint64, _ string) bool { return epoch >= doc.Epoch })
-		w.shared.forget(doc.Epoch)
+	if strings.Contains(change, "force=true") {
+		w.forgetEpochs(doc.Epoch)
 	}
 	switch other := w.won[doc.Epoch]; {
 	case other == "" || sameChange(other, change):
@@ -69,12 +68,22 @@ func (w *world) told(change, body string) (epoch uint64) {
 	return doc.Epoch
 }
 
+// forgetEpochs is for the epoch of a removal without a vote. What only the lost members knew to be decided is gone with them. mu is held.
+func (w *world) forgetEpochs(from uint64) {
+	maps.DeleteFunc(w.won, func(epoch uint64, _ string) bool { return epoch >= from })
+	w.shared.forget(from)
+}
+
 // prepares notes the layouts that a node is about to go by.
 func (w *world) prepares(e *ring.Epochs) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.noteBreaks(e)
 	for _, r := range e.Rings() {
+		if n := len(r.Layout().Lineages); n > w.lineages {
+			w.lineages = n
+			w.forgetEpochs(r.Epoch())
+		}
 		w.breach(w.shared.saw(r.Layout()))
 	}
 }
@@ -170,7 +179,7 @@ func (w *world) operate() {
 				w.breach(m.crash(true))
 			}
 			m.clear()
-		case w.forced() && (strings.Contains(text, "left behind") || strings.Contains(text, "given up by force")):
+		case w.forced() && (strings.Contains(text, "left behind") || strings.Contains(text, ", lineage ")):
 			w.note("%s was left behind: %s", m.name, text)
 			w.breach(w.countsIn(m))
 			w.breach(m.crash(false))
@@ -277,9 +286,9 @@ func (w *world) removeLost() error {
 				path = "replace/" + x.Name
 			}
 			if w.ask(via, 10*time.Second, path) == 0 {
-				// Those that are left may have been restarted since, and cannot vote. If they can, force is refused.
+				// After a survivor's restart, one command must name all lost members, and go to a member that stays.
 				if _, dead, err := w.newest(wisest); err == nil && len(dead) > 0 {
-					w.force(wisest, dead)
+					w.ask(wisest, 10*time.Second, "remove/"+strings.Join(append(dead, w.lostLeavers(wisest)...), ","))
 				}
 			}
 			return fmt.Errorf("%s (%s) is still a member", x.Name, x.ID)

@@ -33,6 +33,7 @@ var situations = []situation{
 	{"stalls", 15, 3485, (*Plan).drawStalls},
 	{"corrections", 30, 9420, (*Plan).drawCorrections},
 	{"calls", 5, 9650, (*Plan).drawCalls},
+	{"haste", 5, 9703, (*Plan).drawHaste},
 	{"followers", 30, 3379, (*Plan).drawFollowers},
 }
 

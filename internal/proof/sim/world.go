@@ -57,6 +57,7 @@ type world struct {
 	workload *workload.Workload
 	fallen   bool              // a majority was lost at once
 	back     map[uint64]*table // by epoch: what a cancelling is to bring back
+	lineages int               // the most that a layout had: one for each removal without a vote
 	won      map[uint64]string // by epoch: the change that was told that it is that epoch
 	shared   sharedEpochs
 	breaks   map[string]*checker.Break // by What, in the world's time
