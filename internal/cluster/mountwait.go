@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,13 +31,14 @@ type mountWaits struct {
 // emptyNode is the wait of one node with --replace.
 type emptyNode struct {
 	since, asked time.Time
-	// accompanied says that another node has waited at the same time. The wait then outlasts the risk: the operator mounts one volume
-	// after the other, and the first one's return must not cost the second.
+	// accompanied says that another member has had an empty namesake meanwhile. The wait then outlasts the risk: the operator mounts
+	// one volume after the other, and the first one's return must not cost the second.
 	accompanied bool
 }
 
 // check returns an error that wraps errMountWait while the node heir has to wait. risky says whether its request risks default writes.
-func (w *mountWaits) check(heir ring.Member, risky bool) error {
+// nodes are all that gossip knows.
+func (w *mountWaits) check(heir ring.Member, risky bool, nodes []MemberStatus) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := time.Now()
@@ -46,17 +48,17 @@ func (w *mountWaits) check(heir ring.Member, risky bool) error {
 		delete(w.nodes, heir.ID)
 		return nil
 	}
-	others := len(w.nodes)
-	if known {
-		others--
-	} else {
+	if !known {
 		n.since = now
 	}
-	n.asked, n.accompanied = now, n.accompanied || others > 0
+	n.asked = now
+	n.accompanied = n.accompanied || slices.ContainsFunc(nodes, func(m MemberStatus) bool {
+		return m.Alive && m.State == StateLeftBehind && m.Name != heir.Name
+	})
 	if w.nodes == nil {
 		w.nodes = map[ring.NodeID]emptyNode{}
 	}
-	if others < maxJoins {
+	if known || len(w.nodes) < maxJoins {
 		w.nodes[heir.ID] = n
 	}
 	if now.Sub(n.since) >= mountWait {

@@ -75,6 +75,19 @@ func TestAnEmptyNodeWaitsWhileAnotherIsNotFilled(t *testing.T) {
 	})
 }
 
+// The member that d asks gets no such request from e. So it is, too, if the two ask different members.
+func TestAnEmptyNodeWaitsOnWhenAnotherVolumeIsMounted(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, nodes := w.members(5)
+		w.lose(nodes[:3], nodes[3:]...)
+		d, e := w.startEmpty("d", true), w.startEmpty("e", false)
+		w.awaitMountWait(d)
+		w.kill(e)
+		w.start(cfgs[4], addrOf(5))
+		w.neverReady(time.Minute, d)
+	})
+}
+
 func (s *memState) breakFile(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,7 +98,7 @@ func TestTheWaitOfAStoppedEmptyNodeBeginsAnew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var waits mountWaits
 		for range 2 {
-			if waits.check(ring.Member{ID: nodeID("d"), Name: "d"}, true) == nil {
+			if waits.check(ring.Member{ID: nodeID("d"), Name: "d"}, true, nil) == nil {
 				t.Fatal("the node does not wait")
 			}
 			time.Sleep(mountWait)

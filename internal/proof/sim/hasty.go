@@ -11,7 +11,7 @@ import (
 
 // drawHaste draws an operator who is careless about dead members. It leaves schedules with special machines or clients alone.
 func (p *Plan) drawHaste(r *rand.Rand) {
-	if len(p.Regions) == 0 && p.Frail == "" && !p.NoHints && !p.hasWrongClocks() {
+	if len(p.Regions) == 0 && p.Frail == "" && !p.NoHints && p.Skew < time.Hour {
 		p.hasty([]string{"restart first", "unmounted"}[r.IntN(2)])
 	}
 }
