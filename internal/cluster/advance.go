@@ -55,10 +55,7 @@ func (c *Cluster) mayGo(s epochs.State, base uint64) error {
 	if c.cfg.HandedOver == nil || c.Epochs() == nil || slices.ContainsFunc(s.Layouts, is) || s.Newest().IsRemoved(c.cfg.Self) {
 		return nil
 	}
-	c.mu.Lock()
-	stopped := c.outForGoodLocked()
-	c.mu.Unlock()
-	if stopped {
+	if c.outage.Load().forGood() {
 		return nil
 	}
 	return c.cfg.HandedOver()

@@ -16,10 +16,11 @@ func TestARefusedCopyIsFirstAdvisedToKeepItsDirectory(t *testing.T) {
 		_, n := w.abcd()
 		n[0].Refused(nodeID("b"), fmt.Sprintf(
 			"%s: node %s had frames up to %d of its journal when it was started, but had reported frame %[3]d; %s",
-			RolledBack, nodeID("a"), uint64(math.MaxUint64), oldCopyAdvice))
+			RolledBack, nodeID("a"), uint64(math.MaxUint64), releasedAdvice[1]))
 		w.awaitText(time.Minute, n[0], copyAdvice)
 		text := n[0].Ready().Error()
-		if keep := strings.Index(text, "keep this directory"); keep < 0 || strings.Index(text, "empty directory") < keep {
+		keep := strings.Index(text, "keep this directory")
+		if keep < 0 || strings.Index(text, "aside") < keep || strings.Contains(text, "empty") {
 			t.Errorf("the wipe comes first: %s", text)
 		}
 	})

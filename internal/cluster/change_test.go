@@ -26,7 +26,8 @@ var (
 )
 
 func (k *caller) Call(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error) {
-	if k.from.isRemoved(to) { // it has no address
+	addr, known := k.from.Address(to)
+	if !known {
 		return nil, errCut
 	}
 	if _, ok := ctx.Deadline(); !ok { // as internal/transport does
@@ -42,7 +43,7 @@ func (k *caller) Call(ctx context.Context, to ring.NodeID, endpoint string, body
 	go func() {
 		time.Sleep(2 * time.Millisecond)
 		for _, c := range k.w.reachable(k.from) {
-			if c.cfg.Self != to {
+			if c.cfg.Self != to || c.cfg.RPCAddr != addr {
 				continue
 			}
 			if err := c.Verify(k.from.cfg.Self, k.from.Hello()); err != nil {

@@ -15,9 +15,10 @@
 //   - What memberlist's callbacks see is copied and queued; nothing of ours runs under memberlist's locks but
 //     the decoding of a node's metadata.
 //
-// Goroutines: Start starts seven, and Stop and Kill wait for them.
+// Goroutines: Start starts eight, and Stop and Kill wait for them.
 //   - run is the event loop. It applies gossip, founds the cluster, advances the epochs and calls subscribers.
 //   - saver stores the addresses and the journal positions of peers.
+//   - enforceOutages stores why the node is out of service, and closes the gossip of a copy.
 //   - rejoin looks for seeds and lost peers.
 //   - adopter prepares this node for new epochs and adopts them.
 //   - asker fetches the live epochs of peers.

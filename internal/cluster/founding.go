@@ -12,6 +12,9 @@ import (
 	"github.com/dunlindb/dunlin/ring"
 )
 
+// foundAgain is the advice for founders whose votes can no longer agree. A founder that is down may have seen all votes, and hold data.
+const foundAgain = "move every founder's directory aside, and start the founders again"
+
 // decision is what the event loop must store before it may publish it.
 type decision struct {
 	vote   *voteBody    // cast this vote
@@ -116,7 +119,8 @@ func (c *Cluster) checkFork() {
 			continue
 		}
 		if p.seen == p.meta.Layout && p.ours || p.seen != p.meta.Layout && len(c.layout.Encode()) > maxLayoutLen {
-			fork = fmt.Sprintf("node %s holds another layout of epoch %d (%s there, %s here): the cluster has forked; stop the nodes of one side and bring them back with empty directories", p.Name, p.meta.Epoch, p.meta.Layout, c.layoutHash)
+			fork = fmt.Sprintf("node %s holds another layout of epoch %d (%s there, %s here): the cluster has forked; "+
+				`keep all directories, and follow "Two clusters" in the manual`, p.Name, p.meta.Epoch, p.meta.Layout, c.layoutHash)
 			break
 		}
 	}
@@ -230,7 +234,8 @@ func (c *Cluster) outsider() string {
 		return fmt.Sprintf("this node has become a member (epoch %d) and learns the layout", l.Epoch)
 	}
 	if _, ok := l.Member(c.cfg.Self); ok {
-		return fmt.Sprintf("the cluster counts this node as a member (epoch %d), but its directory holds neither layout nor vote: files were lost; bring the node back with an empty directory, as a replacement", l.Epoch)
+		return fmt.Sprintf("the cluster counts this node as a member (epoch %d), but its directory holds neither layout nor vote: "+
+			"files were lost; move the directory aside, start the node with an empty directory, and replace the member", l.Epoch)
 	}
 	said := c.joining
 	if said == "" {
@@ -319,7 +324,7 @@ func (c *Cluster) voteDifference(id ring.NodeID, v *voteBody) string {
 			diffs = append(diffs, fmt.Sprintf("founder %s is there and not here", m.Name))
 		}
 	}
-	return strings.Join(diffs, "; ") + ". Correct the setting; if a founder was wiped, wipe every founder, since this cluster has no data yet"
+	return strings.Join(diffs, "; ") + ". Correct the setting; if a founder was wiped, " + foundAgain
 }
 
 func memberDifference(theirs *voteBody, m ring.Member) []string {
@@ -367,7 +372,8 @@ func (c *Cluster) countVotes() decision {
 			differ = append(differ, fmt.Sprintf("founder %s has voted differently: %s", m.Name, c.voteDifference(m.ID, c.vote)))
 		default:
 			if other, _ := c.liveNamed(m.Name); other != nil && other.ID != m.ID {
-				differ = append(differ, fmt.Sprintf("this node has voted for founder %s with id %s, but it runs with id %s: its directory was wiped before the cluster existed; wipe every founder", m.Name, m.ID, other.ID))
+				differ = append(differ, fmt.Sprintf("this node has voted for founder %s with id %s, but it runs with id %s: "+
+					"its directory was wiped, or is not mounted; if that directory is lost, %s", m.Name, m.ID, other.ID, foundAgain))
 			} else {
 				missing = append(missing, m.Name)
 			}

@@ -185,7 +185,7 @@ func TestAFounderThatHearsTheWipedNodeFirstDoesNotVoteAgainstTheOthers(t *testin
 		b2 := w.start(b2cfg, addrOf(2))
 		c := w.start(w.config("c", abc), addrOf(3))
 		w.awaitText(time.Minute, c, "founder a has already voted", "founder b has id "+nodeID("b").String()+" there")
-		w.awaitText(time.Minute, a, "founder b with id "+nodeID("b").String(), "wipe every founder")
+		w.awaitText(time.Minute, a, "founder b with id "+nodeID("b").String(), foundAgain)
 		w.neverReady(5*time.Minute, a, b2, c)
 		if c.metaNow().Vote != (digest{}) || b2.metaNow().Vote != (digest{}) {
 			t.Fatal("a vote was cast that cannot win")

@@ -126,7 +126,7 @@ func (c *Cluster) tellFrames(ctx context.Context) {
 			defer cancel()
 			b, err := c.peersRPC.Call(ctx, id, EndpointFrame, m.encode())
 			if known, bad := decodeFrame(b); err == nil && bad == nil && known.frame > j.Synced() { // a virtual machine was put back, with its memory
-				c.refused(id, ErrRolledBack, fmt.Sprintf("%s: this process had reported frame %d of its journal, which now ends before that; %s",
+				c.Refused(id, fmt.Sprintf("%s: this process had reported frame %d of its journal, which now ends before that; %s",
 					RolledBack, known.frame, copyAdvice))
 			}
 			c.mu.Lock()

@@ -16,6 +16,49 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
+// openGossip starts memberlist.
+func (c *Cluster) openGossip(ctx context.Context) error {
+	conf, err := c.gossipConfig(ctx)
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	c.published = c.metaLocked()
+	c.mu.Unlock()
+	members, err := memberlist.Create(conf)
+	if err != nil {
+		return fmt.Errorf("gossip address %s: %w", c.cfg.GossipBind, err)
+	}
+	addr := nodeAddr(members.LocalNode()) // the address never changes
+	c.twins = twinFinder{*conf, c.cfg.Self, c.start, addr}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.members, c.gossipAddr = members, addr
+	return nil
+}
+
+// closeGossip ends memberlist, if it runs. First it tries for so long to announce that; 0: not at all.
+func (c *Cluster) closeGossip(announce time.Duration) {
+	c.mu.Lock()
+	members := c.members
+	c.members = nil
+	c.mu.Unlock()
+	if members == nil {
+		return
+	}
+	if announce > 0 {
+		if err := members.Leave(announce); err != nil {
+			c.log.Warn("cannot announce the stop, so the other nodes notice it only after some seconds; no action is needed",
+				"op", "leave", "err", err)
+		}
+	}
+	c.inbox.close() // memberlist's suspicion timers fire even after Shutdown
+	if err := members.Shutdown(); err != nil {
+		c.log.Warn("gossip did not close cleanly, and the node stops all the same; no action is needed", "op", "stop", "err", err)
+	}
+	c.gossipLog.close()
+}
+
 // gossipConfig translates the settings into memberlist's.
 func (c *Cluster) gossipConfig(ctx context.Context) (*memberlist.Config, error) {
 	conf := memberlist.DefaultLANConfig()
@@ -158,8 +201,13 @@ func (d *delegate) NotifyMsg([]byte) {}
 // GetBroadcasts has none of its own.
 func (d *delegate) GetBroadcasts(int, int) [][]byte { return nil }
 
-// LocalState gives this node's readable state to a peer.
-func (d *delegate) LocalState(bool) []byte { return (*Cluster)(d).bodyNow().encode() }
+// LocalState gives this node's readable state to a peer. A silent process gives none while it closes gossip, so it is nobody's twin.
+func (d *delegate) LocalState(bool) []byte {
+	if c := (*Cluster)(d); !c.Silent() {
+		return c.bodyNow().encode()
+	}
+	return nil
+}
 
 // MergeRemoteState takes a peer's.
 func (d *delegate) MergeRemoteState(buf []byte, _ bool) {

@@ -133,7 +133,7 @@ func TestPeersOnDiskAreEnoughToFindTheClusterAgain(t *testing.T) {
 			cfgs[i].Seeds = seedsOf("10.0.9.9:7000")
 			n[i] = w.start(cfgs[i], addrOf(i+1))
 			if i == 0 {
-				if addr, ok := n[0].Address(nodeID("c")); !ok || addr != "c:8100" || n[0].Alive(nodeID("c")) {
+				if addr := n[0].Members()[2].RPCAddr; addr != "c:8100" || n[0].Alive(nodeID("c")) {
 					t.Fatalf("c is at %q, alive %v", addr, n[0].Alive(nodeID("c")))
 				}
 			}

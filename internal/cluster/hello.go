@@ -65,12 +65,21 @@ func (c *Cluster) setHello() {
 }
 
 // Hello returns what this node proves itself with to a peer, at most 13 kB. It must not be changed.
-func (c *Cluster) Hello() []byte { return *c.hello.Load() }
+// A silent process has none, because a peer would store its start.
+func (c *Cluster) Hello() []byte {
+	if c.Silent() {
+		return nil
+	}
+	return *c.hello.Load()
+}
 
 // Verify judges a peer's Hello. It returns nil only when the peer is of this cluster (as far as both know) and
 // no older or second copy of itself; a start id not seen before is on disk by then. The text of an error should
 // be sent to the peer, which passes it to Refused.
 func (c *Cluster) Verify(id ring.NodeID, raw []byte) error {
+	if c.Silent() {
+		return errSilent
+	}
 	h, err := decodeHello(raw)
 	if err != nil {
 		return fmt.Errorf("hello: %w", err)
@@ -112,8 +121,7 @@ func (c *Cluster) checkCopies() {
 	}
 	if 2*refused > len(c.layout.Members) {
 		c.stopServingLocked(outage{cause: causeCopy, text: RolledBack + ": most members seem to run on older copies of their directories. " +
-			`If you put a copy back on this node too, keep its directory and follow "Directory copies" in the manual. ` +
-			"If you restored the cluster without this node, start it with an empty directory. Otherwise the others are older copies"})
+			`Keep all directories, and follow "Directory copies" in the manual`})
 	}
 }
 
@@ -169,7 +177,7 @@ func (c *Cluster) verify(id ring.NodeID, h *hello) error {
 	case c.isRemoved(id) && c.ahead(h): // it must not take this for a removal that counts
 		return fmt.Errorf("%w: %s there, %s here", ErrApart, lineageText(h.Lineages), lineageText(*c.lineages.Load()))
 	case c.isRemoved(id):
-		return fmt.Errorf("%w: node %s; bring it back with an empty directory as a new node", ErrRemoved, id)
+		return fmt.Errorf("%w: node %s; %s", ErrRemoved, id, removedAdvice)
 	}
 	if err := c.checkLive(id, h); err != nil {
 		return err
@@ -216,7 +224,7 @@ func (c *Cluster) verifyLineage(id ring.NodeID, h *hello) error {
 	case ring.Ancestor:
 		// A member of an older epoch leaves: what it holds has still to be had from it.
 		if s := c.live(); !s.Member(id) || c.isRemoved(id) {
-			return fmt.Errorf("%w: node %s, when a majority was given up by force (epoch %d, lineage %s); what its disk holds is never merged back; bring it back with an empty directory as a new node", ErrRemoved, id, s.Newest().Epoch, lineageText(*own))
+			return fmt.Errorf("%w: node %s (epoch %d, lineage %s); %s", ErrRemoved, id, s.Newest().Epoch, lineageText(*own), removedAdvice)
 		}
 	case ring.Apart:
 		return fmt.Errorf("%w: %s there, %s here", ErrApart, lineageText(h.Lineages), lineageText(*own))

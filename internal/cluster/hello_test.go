@@ -91,39 +91,6 @@ func TestARestoredDirectoryIsSeenByGossipAlone(t *testing.T) {
 	})
 }
 
-// Two processes on copies of one directory, whichever way the copy was made, must not both serve.
-func TestACopiedDirectoryLiveTwiceStopsBoth(t *testing.T) {
-	for _, running := range []bool{false, true} {
-		inWorld(t, func(t *testing.T, w *world) {
-			cfgs, n := w.abc()
-			second := cfgs[1]
-			if running { // copied under the living process: the copy knows its start id
-				second.State = cfgs[1].State.(*memState).copy()
-			} else { // copied before it started
-				n[1].Kill()
-				second.State = cfgs[1].State.(*memState).copy()
-				n[1] = w.start(cfgs[1], addrOf(2))
-			}
-			w.awaitWhole(time.Minute, n...)
-			time.Sleep(3 * time.Second)
-			double := w.start(second, addrOf(9))
-			w.awaitText(2*time.Minute, double, RolledBack)
-			w.awaitText(2*time.Minute, n[1], RolledBack)
-			if n[0].Stats().Conflicts+n[2].Stats().Conflicts == 0 {
-				t.Fatal("no conflict was counted")
-			}
-			if n[0].Ready() != nil || n[2].Ready() != nil {
-				t.Fatal("others suffer" + w.dump())
-			}
-			if !running {
-				if err := n[0].Verify(nodeID("b"), double.Hello()); !errors.Is(err, ErrRolledBack) {
-					t.Fatalf("hello of the double: %v", err)
-				}
-			}
-		})
-	}
-}
-
 func TestAStartIDIsOnDiskBeforeTheHelloIsAccepted(t *testing.T) {
 	w := &world{t: t}
 	acfg, bcfg := w.config("a", ""), w.config("b", "")

@@ -33,7 +33,7 @@ func (c *Cluster) meetLineage(l ring.Layout, id ring.NodeID, name string) bool {
 		case member: // it has promised, and learns it now
 			return true
 		case stays || l.IsRemoved(c.cfg.Self):
-			c.leaveBehind(l)
+			c.stopServingLocked(leftBehind(l))
 			return false
 		}
 		return true // it leaves, before and after
@@ -44,7 +44,8 @@ func (c *Cluster) meetLineage(l ring.Layout, id ring.NodeID, name string) bool {
 		return false // or it learns the lineage from here
 	}
 	// Apart: two sides were forced. Nobody is left on both, so each goes on for itself.
-	text := fmt.Sprintf("%s (%s) belong to another lineage (%s) of this cluster than this node (%s): two sides were forced apart, and neither sees what the other writes; choose one, export what is wanted of the other, and bring its nodes back with empty directories",
+	text := fmt.Sprintf("%s (%s) belong to another lineage (%s) of this cluster than this node (%s): two sides were forced apart, "+
+		`and neither sees what the other writes; keep all directories, and follow "Two clusters" in the manual`,
 		name, epochs.Names(l), lineageText(l.Lineages), lineageText(c.layout.Lineages))
 	if c.apart != text {
 		c.log.Error("two sides of the cluster were forced apart, and do not see each other's writes; follow the advice in err",
@@ -57,57 +58,33 @@ func (c *Cluster) meetLineage(l ring.Layout, id ring.NodeID, name string) bool {
 // tellBehind logs that a node is about that was given up. mu is held.
 func (c *Cluster) tellBehind(name string) {
 	if c.quiet("behind "+name, time.Now()) {
-		c.log.Warn("a node that was removed with --force is still running, and is refused; stop it, and start it with an empty directory",
+		c.log.Warn("a node that was removed is still running, and is refused; stop that node, and follow the advice in its log",
 			"op", "force", "peer", name)
 	}
 }
 
 // forcedState is what forced removals have left: on this node's disk, and between this node and others.
 type forcedState struct {
-	promise    *promise
-	made       digest // the forced removal that all who are left are known to have stored
-	behind     bool   // this node was left behind
-	leftBehind string // why this node was left behind, until it is stored
-	apart      string // a peer goes by another lineage
-	apartAt    time.Time
+	promise *promise
+	made    digest // the forced removal that all who are left are known to have stored
+	apart   string // a peer goes by another lineage
+	apartAt time.Time
 }
 
-// leaveBehind takes this node out of service for good, because the others went on without it. mu is held.
-func (c *Cluster) leaveBehind(l ring.Layout) {
-	if c.behind {
-		return
-	}
-	c.behind = true
-	text := fmt.Sprintf("left behind: %s went on without this node (epoch %d, lineage %s). What its disk holds is never merged back, and may be exported; bring it back with an empty directory as a new node",
-		epochs.Names(l), l.Epoch, lineageText(l.Lineages))
-	c.stopServingLocked(outage{cause: causeLeftBehind, text: text})
-	c.leftBehind = text
+// leftBehind is the outage of a node without which the members of l went on.
+func leftBehind(l ring.Layout) outage {
+	return outage{cause: causeLeftBehind, lasts: true, text: fmt.Sprintf(
+		"left behind: %s went on without this node (epoch %d, lineage %s); %s",
+		epochs.Names(l), l.Epoch, lineageText(l.Lineages), removedAdvice)}
 }
 
-// keepBehind stores that this node was left behind: the next start need not meet anybody to know.
-func (c *Cluster) keepBehind() {
-	c.mu.Lock()
-	text := c.leftBehind
-	c.mu.Unlock()
-	if text == "" {
-		return
-	}
-	if err := c.cfg.State.Save(keyBehind, []byte(text)); err != nil {
-		c.log.Warn("cannot store that this node was removed with --force, so it may serve old data after a restart; "+
-			"stop it, and empty its directory", "op", "force", "err", err)
-		return
-	}
-	c.mu.Lock()
-	c.leftBehind = ""
-	c.mu.Unlock()
-}
-
-// Apart says, if there is one, that another lineage of this cluster is about, and what to do; else it is empty.
+// Apart names another lineage of this cluster, or another cluster of this name, that this node has met lately, and says what to do.
+// It is empty if there is none.
 func (c *Cluster) Apart() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.apartAt) > apartFor {
-		return ""
+		return c.foreign.report()
 	}
 	return c.apart
 }

@@ -123,12 +123,10 @@ func (c *Cluster) adopt(next epochs.State) error {
 // explainDeparture records why this node, a former member, no longer serves. The caller holds mu.
 func (c *Cluster) explainDeparture(newest *ring.Layout, removed map[ring.NodeID]bool) {
 	if removed[c.cfg.Self] {
-		c.gone = fmt.Sprintf("this node was removed from the cluster (epoch %d): what its disk holds is never merged back; "+
-			"bring it back with an empty directory as a new node", newest.Epoch)
+		c.gone = fmt.Sprintf("this node was removed from the cluster (epoch %d): %s", newest.Epoch, removedAdvice)
 		return
 	}
-	c.gone = fmt.Sprintf("this node has left the cluster (epoch %d): it may be stopped; "+
-		"to come back, start it with an empty directory", newest.Epoch)
+	c.gone = fmt.Sprintf("this node has left the cluster (epoch %d): it may be stopped; %s", newest.Epoch, newNodeAdvice)
 }
 
 // snapshotOf computes the rings of a state. It returns nil if this node is in none of its layouts.
@@ -503,8 +501,8 @@ func (c *Cluster) firstState(s epochs.State) (*epochs.State, error) {
 // rolledBack takes the node out of service, because its directory is an older copy. The others have ended an epoch with this member,
 // which they do only after it has adopted the next one.
 func (c *Cluster) rolledBack(newest, base uint64) error {
-	err := fmt.Errorf("%w: this node is a member, and others went from epoch %d to %d without it; "+
-		"if the rest of the members do not serve, keep this directory; %s", ErrRolledBack, newest, base, copyAdvice)
+	err := fmt.Errorf("%w: this node is a member, and others went from epoch %d to %d without it; %s",
+		ErrRolledBack, newest, base, copyAdvice)
 	c.stopServing(outage{cause: causeCopy, text: err.Error()})
 	return err
 }

@@ -29,7 +29,7 @@ const (
 	keyJoin     = "join"     // whether this node asked to become a member, and became one
 	keyRegister = "register" // this node's vote on the next epoch
 	keyPromise  = "promise"  // the forced removal that this node has promised to go by
-	keyBehind   = "behind"   // why this node was left behind by a forced removal
+	keyBehind   = "behind"   // why this node stays out of service, also after a restart
 )
 
 const (
@@ -161,7 +161,10 @@ func (c *Cluster) load() error {
 	}
 	c.loadPeers()
 	c.loadCapabilities()
-	return nil
+	if raw, err = c.read(keyBehind); len(raw) > 0 {
+		c.stopServing(storedOutage(string(raw)))
+	}
+	return err
 }
 
 // welcome notes of a directory that has never been used that it may become a member's: it may be made one before it could
@@ -190,7 +193,8 @@ func (c *Cluster) read(name string) ([]byte, error) {
 }
 
 func damaged(name string, err error) error {
-	return fmt.Errorf("%q in the data directory is damaged and cannot be ignored: %w: restore the node as a replacement (empty directory)", name, err)
+	return fmt.Errorf("%q in the data directory is damaged and cannot be ignored: %w: "+
+		"move the directory aside, start the node with an empty directory, and replace the member", name, err)
 }
 
 // loadStarts appends this start's id durably before anything else can publish it.
@@ -317,6 +321,9 @@ func (c *Cluster) savePeers() {
 		records = append(records, p.peerRecord)
 	}
 	c.mu.Unlock()
+	if c.Silent() { // the process has forgotten its peers, and the next start must ask them again
+		return
+	}
 	slices.SortFunc(records, func(a, b peerRecord) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.ID.Compare(b.ID)) })
 	if err := errors.Join(c.cfg.State.Save(keyPeers, encodePeers(records)), c.cfg.State.Save(keyCapabilities, encodeCapabilities(records))); err != nil {
 		c.log.Warn("cannot store the peers' addresses, so the next start depends on the seeds; check the disk", "op", "save", "err", err)

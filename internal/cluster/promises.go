@@ -118,14 +118,5 @@ func (c *Cluster) loadForce() error {
 	if c.promise, err = decodePromise(raw); err != nil {
 		return damaged(keyPromise, err)
 	}
-	if raw, err = c.read(keyBehind); err != nil {
-		return err
-	}
-	if len(raw) > 0 {
-		c.behind = true
-		c.outage.Store(&outage{cause: causeLeftBehind, text: string(raw)})
-		c.log.Error("this node was removed with --force, and stays out of service; start it with an empty directory",
-			"op", "force", "err", string(raw))
-	}
 	return nil
 }

@@ -15,18 +15,35 @@ const (
 	WasRemoved = "removed from the cluster"
 )
 
-// copyAdvice ends the texts about a rolled back directory. Keeping comes first: after a restore, the good nodes are refused, too.
-const copyAdvice = `if you put directory copies back on purpose, keep this directory and follow "Directory copies" in the manual; ` +
-	"otherwise start the node with an empty directory, and replace the member"
+// No advice deletes a directory, because a node cannot know which one is good. After a restore, the good nodes are refused, too.
+const (
+	// copyAdvice ends the texts about a rolled back directory.
+	copyAdvice = `keep this directory, and follow "Directory copies" in the manual. If only this node went back: stop it, ` +
+		"move the directory aside, start the node, and run `dunlin replace` through a member"
+	// newNodeAdvice ends the texts about a node that is no member any more.
+	newNodeAdvice = "to bring the node back as a new one, move its directory aside, and start the node with an empty directory"
+	// removedAdvice ends the texts about a removed node.
+	removedAdvice = "the members never merge its data; " + newNodeAdvice
 
-// oldCopyAdvice is what nodes of 0.3 send in its place.
-const oldCopyAdvice = "bring it back with an empty directory as a new node"
+	twinAnswers = "another live process answers with this node's id"
+	behindFile  = "state/" + keyBehind
+)
+
+// releasedAdvice is what released nodes send in place of copyAdvice and removedAdvice.
+var releasedAdvice = []string{
+	"what its disk holds is never merged back; bring it back with an empty directory as a new node",
+	"bring it back with an empty directory as a new node",
+	`if you put directory copies back on purpose, keep this directory and follow "Directory copies" in the manual; ` +
+		"otherwise start the node with an empty directory, and replace the member",
+}
 
 var (
 	// ErrRolledBack is wrapped by Verify's errors about a directory that went back in time or exists twice.
 	ErrRolledBack = errors.New(RolledBack)
 	// ErrRemoved is wrapped by Verify's errors about a node that was removed from the cluster.
 	ErrRemoved = errors.New(WasRemoved)
+	// errSilent refuses every peer of a silent process. Its text has none of the phrases, so the peer goes on.
+	errSilent = errors.New("the process at this address is out of service: see its /readyz")
 	// errOver says that a remaining member can never use a forced removal.
 	errOver = errors.New("the forced removal came to nothing")
 )

@@ -27,8 +27,8 @@ func TestTheTextOfAnOutageDecidesNothing(t *testing.T) {
 	for _, o := range []outage{{cause: causeCopy, text: WasRemoved}, {cause: causeRemoved, text: "other words"}} {
 		c := &Cluster{log: slog.New(slog.DiscardHandler)}
 		c.stopServing(o)
-		if !c.Stopped() || c.outForGoodLocked() != (o.cause == causeRemoved) {
-			t.Errorf("%+v: stopped: %v, for good: %v", o, c.Stopped(), c.outForGoodLocked())
+		if !c.Stopped() || c.outage.Load().forGood() != (o.cause == causeRemoved) {
+			t.Errorf("%+v: stopped: %v, for good: %v", o, c.Stopped(), c.outage.Load().forGood())
 		}
 	}
 }

@@ -143,7 +143,7 @@ func (c *Cluster) Gone() bool {
 			return false
 		}
 	}
-	return c.gone != "" && (c.outForGoodLocked() || !c.takenBackLocked())
+	return c.gone != "" && (c.outage.Load().forGood() || !c.takenBackLocked())
 }
 
 // takenBackLocked reports whether this node is a member in a decided epoch that it has not adopted yet. mu is held.

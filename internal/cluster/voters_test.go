@@ -28,6 +28,7 @@ func TestARestoredDirectoryDoesNotVoteAgain(t *testing.T) {
 		first := weigh(t, c, 5)
 		w.kill(a)
 		w.kill(c)
+		time.Sleep(time.Second) // no late packet tells the backup of that start
 		w.together()
 
 		cfgs[2].State, cfgs[2].Fresh = backup, false

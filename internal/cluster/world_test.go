@@ -149,7 +149,7 @@ func (w *world) startWith(cfg Config, addr string, f func(*Cluster)) *Cluster {
 	}
 	c.Connect(&caller{w, c})
 	f(c)
-	if err := c.Start(w.t.Context()); err != nil {
+	if err := errors.Join(c.FindTwin(w.t.Context()), c.Start(w.t.Context())); err != nil {
 		w.t.Fatal(err)
 	}
 	w.mu.Lock()

@@ -15,8 +15,7 @@ var (
 	errVerifying = errors.New("asking the other nodes whether this data directory is the latest one; ready in a few seconds")
 	errStopped   = errors.New("this node is out of service until it is restarted")
 	errInDoubt   = errors.New("other nodes seem to run on older copies of their directories, and most members do not answer. " +
-		`If you put a copy back on this node too, keep its directory and follow "Directory copies" in the manual. ` +
-		"If the cluster was restored, and this node was not, stop it and empty its directory. If not, stop those copies, and restart this node")
+		`Keep all directories, and follow "Directory copies" in the manual`)
 )
 
 // Gate says what a node may do with its data directory. A directory that was restored or copied must not coordinate a write

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -187,6 +188,7 @@ type Transport struct {
 	port    int
 	packets chan *memberlist.Packet
 	streams chan net.Conn
+	listens atomic.Bool
 	once    sync.Once
 	done    chan struct{}
 }
@@ -223,8 +225,11 @@ func (t *Transport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, e
 // PacketCh gives the packets that arrive.
 func (t *Transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
-// StreamCh gives the streams that others open.
-func (t *Transport) StreamCh() <-chan net.Conn { return t.streams }
+// StreamCh gives the streams that others open. Until its first call, the node refuses streams.
+func (t *Transport) StreamCh() <-chan net.Conn {
+	t.listens.Store(true)
+	return t.streams
+}
 
 func (t *Transport) receive(from *Transport, p []byte) {
 	select {
@@ -254,7 +259,7 @@ func (t *Transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	if cut || wait > timeout {
 		return nil, fmt.Errorf("dial %s: %w", addr, errUnreachable)
 	}
-	if dst == nil {
+	if dst == nil || !dst.listens.Load() {
 		return nil, fmt.Errorf("dial %s: connection refused", addr)
 	}
 	near, far := n.pipe(t.addr, addr)

@@ -81,10 +81,14 @@ func TestNetworkStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New(3)
 		a, b := pair(t, n)
+		if _, err := a.DialTimeout(b.Addr(), time.Second); err == nil {
+			t.Fatal("a node that does not listen accepts a stream")
+		}
+		streams := b.StreamCh()
 		go func() {
 			for {
 				select {
-				case c := <-b.StreamCh():
+				case c := <-streams:
 					go func() {
 						buf := make([]byte, 5)
 						if k, err := c.Read(buf); err == nil {
