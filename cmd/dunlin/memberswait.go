@@ -108,6 +108,8 @@ func (d decidedChange) await(ctx context.Context, epoch uint64) (uint64, []clien
 		switch {
 		case ctx.Err() != nil:
 			return 0, nil, errChangeContinues
+		case err != nil && d.asked.Action == "leave" && strings.Contains(err.Error(), "this node has left the cluster"):
+			return epoch, nil, nil // the asked node is the one that has left
 		case err != nil:
 			return 0, nil, plain(err)
 		case ended:
