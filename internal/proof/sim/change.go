@@ -37,6 +37,8 @@ var changes = []fault{
 	{"cancel join", (*strike).cancelJoin},
 	{"restart first", (*strike).restartFirst},
 	{"unmounted", (*strike).unmounted},
+	{"snapshot", (*strike).snapshot},
+	{"refound", (*strike).refound},
 }
 
 // See firstFaults.

@@ -9,10 +9,10 @@ import (
 	"github.com/dunlindb/dunlin/internal/proof/workload"
 )
 
-// drawHaste draws an operator who is careless about dead members. It leaves schedules with special machines or clients alone.
+// drawHaste draws a careless operator. It leaves schedules with special machines or clients alone.
 func (p *Plan) drawHaste(r *rand.Rand) {
 	if len(p.Regions) == 0 && p.Frail == "" && !p.NoHints && p.Skew < time.Hour {
-		p.hasty([]string{"restart first", "unmounted"}[r.IntN(2)])
+		p.hasty([]string{"restart first", "unmounted", "snapshot", "refound"}[r.IntN(4)])
 	}
 }
 
@@ -21,8 +21,11 @@ func (p *Plan) hasty(mistake string) {
 	p.only()
 	p.Nodes, p.Spares, p.Zones, p.LeastW, p.Least, p.R, p.W, p.OS = 5, 0, 1, 2, false, 2, 2, false
 	p.Parts = 64 // so that any two members share a partition
-	if mistake == "restart first" {
+	switch mistake {
+	case "restart first":
 		p.Nodes, p.Losses = 3, 1
+	case "snapshot":
+		p.Nodes, p.Frail = 3, "n1"
 	}
 	p.changes, p.ChangeGap, p.Operators = map[string]int{}, 2*time.Second, 1
 	p.addChange(mistake, 1)

@@ -72,6 +72,9 @@ type member struct {
 	held   chan struct{}  // the next commit waits until it is closed; nil: it does not
 
 	resumed chan struct{} // all commits wait until it is closed; nil: they do not
+
+	seedless bool // it is started without seeds
+	shielded bool // it is started out of the clients' reach
 }
 
 // use is what a machine is for.
@@ -215,6 +218,7 @@ func (m *member) start(move bool) error {
 	// The founders are named in the seeds of all, and of nobody else's.
 	for i, o := range m.w.members {
 		switch {
+		case m.seedless:
 		case i < m.w.plan.Nodes:
 			c.Seeds = append(c.Seeds, config.Seed{Name: o.name, Addr: o.gossipAddr()})
 		case o != m && o.is(serving):
@@ -237,7 +241,7 @@ func (m *member) start(move bool) error {
 	}
 	n, err := node.Start(context.Background(), c, m.w.log, node.Deps{
 		Network: h, Listen: h.Listen, Dir: dir, Now: m.now, ReapAfter: m.w.plan.Reap,
-		Uncorrected: m.w.plan.Uncorrected, SessionNow: sessionNow,
+		Wrap: m.shield, Uncorrected: m.w.plan.Uncorrected, SessionNow: sessionNow,
 		Tune: func(s *storage.Options, cc *cluster.Config) {
 			s.Commit = func(commit func() error) error { return m.commit(gone, commit) }
 			s.Probe = func(probe func() error) error { return m.probe(gone, probe) }
