@@ -100,6 +100,7 @@ func TestAForcedRemovalTakesBackALeaveThatHasEnded(t *testing.T) {
 		defer done()
 		f := nodes[5]
 		s := w.promisedTo(nodes[0], "c", "d", "e")
+		w.apart(nodes[:2], nodes[5:]) // or f might adopt the removal before the test looks
 		if err := f.storeDecided(s); err != nil {
 			t.Fatal(err)
 		}
