@@ -50,16 +50,16 @@ func (n *Node) ownReport(v view) (r survey.Report) {
 	reading, gaps := e.Reading(), n.syncer.Gaps()
 	r.Doubts = map[survey.Reason][]int{survey.Filling: gaps.Filling, survey.Damaged: gaps.Damaged, survey.Uncompared: gaps.Uncompared}
 	if v.Ready() != nil {
-		r.Doubts[survey.NotReady] = reading.Owned(n.surveyor.Self)
+		r.Doubts[survey.NotReady] = e.Held(n.self())
 	}
 	switch n.health.Verdict().Disk.Sickness {
 	case health.DiskStalled:
-		r.Doubts[survey.DiskStalled] = reading.Owned(n.surveyor.Self)
+		r.Doubts[survey.DiskStalled] = e.Held(n.self())
 	case health.DiskFailing:
-		r.Doubts[survey.DiskFailing] = reading.Owned(n.surveyor.Self)
+		r.Doubts[survey.DiskFailing] = e.Held(n.self())
 	}
 	if v.store.Status().FullReplica {
-		r.Doubts[survey.DiskFull] = reading.Owned(n.surveyor.Self)
+		r.Doubts[survey.DiskFull] = e.Held(n.self())
 	}
 	hinted := func(target ring.NodeID, p int) {
 		if p < reading.Partitions() && reading.IsPrimary(p, target) {

@@ -125,7 +125,11 @@ func (s *Surveyor) ask(ctx context.Context, e *ring.Epochs, m ring.Member) Membe
 		return Member{Name: m.Name, Report: s.Own()}
 	}
 	silent := func() Member {
-		return Member{Name: m.Name, Report: Report{Doubts: map[Reason][]int{Silent: e.Reading().Owned(m.ID)}}}
+		missed := e.Held(m.ID) // a write needs its quorum in every live epoch
+		if e.Removed(m.ID) {
+			missed = e.Reading().Owned(m.ID)
+		}
+		return Member{Name: m.Name, Report: Report{Doubts: map[Reason][]int{Silent: missed}}}
 	}
 	if e.Removed(m.ID) || !s.Alive(m.ID) {
 		return silent()
@@ -144,7 +148,7 @@ func (s *Surveyor) ask(ctx context.Context, e *ring.Epochs, m ring.Member) Membe
 	return answer
 }
 
-// judge counts each doubted partition once. It uses the ring that reads use: a member that joins takes no replica away from it.
+// judge counts each doubted partition once.
 func judge(e *ring.Epochs, members []Member) *Replication {
 	reading := e.Reading()
 	out := &Replication{Partitions: reading.Partitions()}

@@ -71,7 +71,7 @@ func doubts(reason Reason, partitions ...int) Report {
 }
 
 func TestTheNumber(t *testing.T) {
-	two, three, five := ringOf(t, 1, 2), ringOf(t, 1, 3), ringOf(t, 1, 5)
+	two, three, four, five := ringOf(t, 1, 2), ringOf(t, 1, 3), ringOf(t, 2, 4), ringOf(t, 1, 5)
 	for name, c := range map[string]struct {
 		rings   []*ring.Ring
 		answers map[int]any
@@ -85,9 +85,11 @@ func TestTheNumber(t *testing.T) {
 		"a partition counts once": {[]*ring.Ring{three}, map[int]any{1: doubts(Hints, 1, 2), 2: doubts(Damaged, 2), 3: doubts(Hints, 1, 3, -1, 16)},
 			[]Cause{{Damaged, []string{"n2"}, 1}, {Hints, []string{"n1", "n3"}, 2}}},
 		"a reason of a later program": {[]*ring.Ring{three}, map[int]any{2: doubts("new", 7)}, []Cause{{Uncompared, []string{"n2"}, 1}}},
-		"a joiner dies":               {[]*ring.Ring{three, ringOf(t, 2, 4)}, map[int]any{4: errDead}, nil},
-		"two members":                 {[]*ring.Ring{two}, nil, []Cause{{FewMembers, []string{}, 16}}},
-		"the third member joins":      {[]*ring.Ring{two, ringOf(t, 2, 3)}, nil, []Cause{{Copying, []string{}, 16}}},
+		"a member joins":              {[]*ring.Ring{three, four}, nil, nil},
+		"a joiner dies": {[]*ring.Ring{three, four}, map[int]any{4: errDead},
+			[]Cause{{Silent, []string{"n4"}, four.Owns(id(4))}}},
+		"two members":            {[]*ring.Ring{two}, nil, []Cause{{FewMembers, []string{}, 16}}},
+		"the third member joins": {[]*ring.Ring{two, ringOf(t, 2, 3)}, nil, []Cause{{Copying, []string{}, 16}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
