@@ -53,6 +53,7 @@ var admitted = map[string]string{
 	"GET /cluster/history":                readersOf,
 	"GET /console/{file}":                 everybodys,
 	"GET /openapi.json":                   everybodys,
+	"GET /cluster/may-stop/{node}":        readersOf,
 	"GET /cluster/overview":               readersOf,
 	"GET /cluster/ring":                   readersOf,
 	"GET /cluster/ring/{bucket}/{key}":    readers,

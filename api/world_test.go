@@ -20,6 +20,7 @@ import (
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/model/quorum"
 	"github.com/dunlindb/dunlin/internal/model/staleness"
+	"github.com/dunlindb/dunlin/internal/observe/survey"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/version"
 	"github.com/dunlindb/dunlin/vclock"
@@ -157,6 +158,8 @@ func newWorld(t testing.TB, opt Options) *world {
 	var err error
 	keys := kv.New(w.kv, kv.Options{Now: w.kv.now, Groups: w.kv, MayGroup: func() bool { return !w.kv.older }})
 	w.handler, err = New(Deps{
+		SurveyWithLinks: func() survey.Result { return survey.Result{Self: apitest.Self, Epochs: w.Cluster.Epochs()} },
+
 		Feed: w.newFeed(keys),
 		KV:   keys, Buckets: w.Buckets, Access: w.Access, Backups: w.Backups, Cluster: w.Cluster, Self: apitest.Self, Name: "n1", Build: version.Info{Version: "1.2.3", Commit: "0123456789ab"},
 		Watch:      w.Watch,

@@ -25,6 +25,23 @@ paths:
               schema: {$ref: '#/components/schemas/Overview'}
         default: *error
 
+  /cluster/may-stop/{node}:
+    get:
+      operationId: mayStop
+      tags: [cluster]
+      summary: Tell whether a node may be stopped
+      description: The answer is no lock. An unknown node is 400. A node that is not ready answers 503, except about itself.
+      parameters:
+        - {name: node, in: path, required: true, description: A name or an id, schema: {type: string}}
+      responses:
+        '200':
+          description: The node may be stopped now
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/StopVerdict'}
+        '409': {$ref: '#/components/responses/Error', description: 'The node must keep running. `detail` has the reason.'}
+        default: *error
+
   /cluster/history:
     get:
       operationId: getHistory
@@ -315,6 +332,13 @@ components:
         reason: {type: string, examples: [silent, not_ready, disk_stalled, disk_failing, disk_full, copying, filling, damaged, hints, uncompared, few_members]}
         nodes: {$ref: '#/components/schemas/Names', description: 'Members that are silent, or that report the reason'}
         partitions: *int
+    StopVerdict:
+      type: object
+      required: [may_stop, reason]
+      properties:
+        may_stop: {type: boolean, description: 'Always true, because a no is a 409'}
+        reason: *text
+        costs: {type: array, items: *text, description: What fails or waits while the node is stopped}
     History:
       type: object
       required: [node, step_seconds, samples]

@@ -113,7 +113,7 @@ components:
             - 404: `absent`, `not-found`
             - 405: `method`; 406: `not-acceptable`; 408: `slow-body`
             - 409: `too-many-siblings`, `siblings-too-large`, `clock-too-long`, `too-many-buckets`, `too-many-users`, `user-exists`,
-              `membership`, `repair`, `wrong-type`, `not-strong`, `strong-bucket`, `bucket-used`, `no-feed`
+              `membership`, `repair`, `wrong-type`, `not-strong`, `strong-bucket`, `bucket-used`, `no-feed`, `may-not-stop`
             - 410: `start-over`
             - 412: `precondition`, `out-of-bounds`
             - 413: `too-large`; 415: `media-type`; 416: `range`; 417: `expectation`; 431: `header-too-large`

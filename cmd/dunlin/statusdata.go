@@ -33,7 +33,7 @@ func (st clusterStatus) replication() []told {
 	}
 	var details []string
 	for _, c := range r.Causes {
-		text := strings.TrimSpace(cmp.Or(causeTexts[c.Reason], c.Reason) + " " + someNames(c.Nodes))
+		text := describeCause(c)
 		if len(r.Causes) > 1 {
 			text += fmt.Sprintf(" (%d)", c.Partitions)
 		}
@@ -50,6 +50,10 @@ func (st clusterStatus) replication() []told {
 		number = fmt.Sprintf("%d of %d partitions", *r.UnderReplicated, r.Partitions)
 	}
 	return []told{{"replication", "under-replicated: " + number + "; " + strings.Join(details, "; "), "under-replicated: not known"}}
+}
+
+func describeCause(c client.ReplicationCause) string {
+	return strings.TrimSpace(cmp.Or(causeTexts[c.Reason], c.Reason) + " " + someNames(c.Nodes))
 }
 
 func someNames(names []string) string {

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/health"
 	"github.com/dunlindb/dunlin/internal/observe/survey"
 	"github.com/dunlindb/dunlin/ring"
@@ -45,10 +46,13 @@ func (n *Node) ownReport(v view) (r survey.Report) {
 	}
 	e := v.Epochs()
 	if e == nil {
+		r.Doubts = map[survey.Reason][]int{survey.NotReady: nil}
 		return r
 	}
 	reading, gaps := e.Reading(), n.syncer.Gaps()
 	r.Doubts = map[survey.Reason][]int{survey.Filling: gaps.Filling, survey.Damaged: gaps.Damaged, survey.Uncompared: gaps.Uncompared}
+	r.Changing, r.NoFsync = e.Changing(), n.cfg.Durability == config.DurabilityOS
+	r.WrongClock = n.health.Verdict().Clock.Sickness == health.ClockContradicted
 	if v.Ready() != nil {
 		r.Doubts[survey.NotReady] = e.Held(n.self())
 	}

@@ -1,8 +1,8 @@
-// Package survey asks all members what they hold, and answers the question whether all data is on all its replicas.
+// Package survey asks all members what they hold, and answers two questions: is all data on all its replicas, and may a node stop?
 //
 // Each member reports the partitions that it has a reason to doubt, from what it keeps in memory. A partition is under-replicated if
 // any member lists it, or if one of its primaries gives no report. The package knows neither disk nor gossip. It sends nothing unless it is
-// asked, and its goroutines end before Take returns.
+// asked, and its goroutines end before the survey returns.
 package survey
 
 import (
@@ -11,7 +11,10 @@ import (
 	"encoding/json"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/singleflight"
 
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
@@ -40,6 +43,14 @@ const (
 
 var reasons = []Reason{Silent, NotReady, DiskStalled, DiskFailing, DiskFull, Copying, Filling, Damaged, Hints, Uncompared, FewMembers}
 
+// known returns the reason, or Uncompared for a reason of a later program.
+func (r Reason) known() Reason {
+	if slices.Contains(reasons, r) {
+		return r
+	}
+	return Uncompared
+}
+
 // Contents says how much a node holds.
 type Contents struct {
 	Keys  int64 `json:"keys"`
@@ -50,6 +61,13 @@ type Contents struct {
 type Report struct {
 	Contents *Contents        `json:"contents,omitempty"` // nil: not counted yet
 	Doubts   map[Reason][]int `json:"doubts,omitempty"`   // partitions
+
+	Changing   bool `json:"changing,omitempty"`    // the node knows of a layout change
+	Stopping   bool `json:"stopping,omitempty"`    // the node finishes its last requests
+	NoFsync    bool `json:"no_fsync,omitempty"`    // the node does not vote in strong buckets
+	WrongClock bool `json:"wrong_clock,omitempty"` // the members contradict the node's clock
+	// Reaches lists the node itself, and the members that have just answered it. Only TakeWithLinks asks for the list.
+	Reaches []ring.NodeID `json:"reaches,omitempty"`
 }
 
 // Member is what a survey has found out about one member.
@@ -76,13 +94,15 @@ type Replication struct {
 	Older           []string `json:"older,omitempty"`  // members whose programs make no reports
 }
 
-// Result is the outcome of a survey. It is empty if this node is no ready member.
+// Result is the outcome of a survey. It has only Self if this node is no ready member.
 type Result struct {
+	Self        ring.NodeID // the node that asked
+	Epochs      *ring.Epochs
 	Members     map[ring.NodeID]Member
 	Replication *Replication
 }
 
-// Surveyor takes surveys. All fields are required. It is safe for concurrent use.
+// Surveyor takes surveys. All exported fields are required. It is safe for concurrent use.
 type Surveyor struct {
 	Self   ring.NodeID
 	Epochs func() *ring.Epochs // nil while this node is not ready
@@ -90,39 +110,58 @@ type Surveyor struct {
 	Own    func() Report
 	Call   func(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error)
 	Ping   string // an endpoint that answers at once
+
+	shared   singleflight.Group // of TakeWithLinks
+	begun    atomic.Uint64      // counts the shared surveys
+	stopping atomic.Bool
 }
 
+// AnnounceStop makes all later reports say that this node stops. The node may answer its peers for some seconds more.
+func (s *Surveyor) AnnounceStop() { s.stopping.Store(true) }
+
 // Serve is the handler of Endpoint.
-func (s *Surveyor) Serve(context.Context, ring.NodeID, []byte) ([]byte, error) {
-	return json.Marshal(s.Own())
+func (s *Surveyor) Serve(ctx context.Context, _ ring.NodeID, question []byte) ([]byte, error) {
+	return json.Marshal(s.report(ctx, question))
+}
+
+func (s *Surveyor) report(ctx context.Context, question []byte) Report {
+	var reaches []ring.NodeID
+	if string(question) == askForLinks {
+		reaches = s.pingAll(ctx)
+	}
+	r := s.Own()
+	r.Reaches, r.Stopping = reaches, s.stopping.Load()
+	return r
 }
 
 // Take asks all live members at once. A member that has not answered when ctx ends counts as silent.
-func (s *Surveyor) Take(ctx context.Context) Result {
+func (s *Surveyor) Take(ctx context.Context) Result { return s.take(ctx, nil) }
+
+func (s *Surveyor) take(ctx context.Context, question []byte) Result {
 	e := s.Epochs()
 	if e == nil {
-		return Result{}
+		return Result{Self: s.Self}
 	}
 	if _, member := e.Member(s.Self); !member {
-		return Result{}
+		return Result{Self: s.Self}
 	}
 	all := e.Members()
 	answers := make([]Member, len(all))
 	var asking sync.WaitGroup
 	for i, m := range all {
-		asking.Go(func() { answers[i] = s.ask(ctx, e, m) })
+		asking.Go(func() { answers[i] = s.ask(ctx, e, m, question) })
 	}
 	asking.Wait()
 	members := make(map[ring.NodeID]Member, len(all))
 	for i, m := range all {
 		members[m.ID] = answers[i]
 	}
-	return Result{members, judge(e, answers)}
+	return Result{s.Self, e, members, judge(e, answers)}
 }
 
-func (s *Surveyor) ask(ctx context.Context, e *ring.Epochs, m ring.Member) Member {
+func (s *Surveyor) ask(ctx context.Context, e *ring.Epochs, m ring.Member, question []byte) Member {
 	if m.ID == s.Self {
-		return Member{Name: m.Name, Report: s.Own()}
+		return Member{Name: m.Name, Report: s.report(ctx, question)}
 	}
 	silent := func() Member {
 		missed := e.Held(m.ID) // a write needs its quorum in every live epoch
@@ -135,7 +174,7 @@ func (s *Surveyor) ask(ctx context.Context, e *ring.Epochs, m ring.Member) Membe
 		return silent()
 	}
 	sent := time.Now()
-	body, err := s.Call(ctx, m.ID, Endpoint, nil)
+	body, err := s.Call(ctx, m.ID, Endpoint, question)
 	answer := Member{Name: m.Name, RoundTrip: time.Since(sent), older: peer.Older(err)}
 	if !answer.older && (err != nil || json.Unmarshal(body, &answer.Report) != nil) {
 		return silent()
@@ -161,9 +200,7 @@ func judge(e *ring.Epochs, members []Member) *Replication {
 			out.Older = append(out.Older, m.Name)
 		}
 		for reason, partitions := range m.Doubts {
-			if lists[reason] == nil { // of a later program
-				reason = Uncompared
-			}
+			reason = reason.known()
 			lists[reason][m.Name] = append(lists[reason][m.Name], partitions...)
 		}
 	}

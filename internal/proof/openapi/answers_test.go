@@ -47,6 +47,9 @@ func changeMembers(c checker, nodes *cluster) {
 	useWithAMemberDown(c, nodes)
 	c.want(202, "POST /cluster/leave/n3?timeout=60s", "") // n4 holds it up
 	c.await("/cluster/overview", `"changing":true`)
+	c.want(409, "GET /cluster/may-stop/n2", "")
+	c.await("/cluster/may-stop/n4", `"costs"`)
+	c.want(400, "GET /cluster/may-stop/n44", "")
 	c.want(202, "POST /cluster/cancel?timeout=60s", "")
 	nodes.start(4)
 	c.await("/cluster/members", `"left-behind"`)
