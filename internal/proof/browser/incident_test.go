@@ -47,7 +47,7 @@ func TestAnIncident(t *testing.T) {
 	lab, n1 := urls[0], urls[1]
 	call(t, "PUT", n1+"/kv/carts/ann", "tea")
 	var ended atomic.Bool
-	b := newTab(t, behindLogin(t, n1, &ended), http.StatusBadGateway)
+	b := newTab(t, behindLogin(t, n1, &ended), http.StatusBadGateway, http.StatusConflict) // 409: a node may not stop
 	b.do(chromedp.Navigate(b.base + "/login"))
 	b.await("#verdict.good", "All 3 members answer. All data is replicated.")
 	b.await(".tile:last-child", "Last good backupnone")
@@ -63,9 +63,11 @@ func TestAnIncident(t *testing.T) {
 	b.await(".page[data-ready=Node] #facts", strings.TrimPrefix(urls[3], "http://"))
 	b.await("#facts", "Version")
 	b.await(".charts", "Free disk")
+	b.await("#may-stop", "Yes: all other members")
 	b.look("node")
 	call(t, "POST", lab+"/lab/nodes/n3/kill", "")
 	b.await(".title .bad", "silent")
+	b.await("#may-stop", "Yes: n3 is down")
 	b.await(".events", "n3 stopped answering.seen by n1")
 	b.await(".charts", "Free disk")
 	b.open("", "Nodes")

@@ -1,11 +1,11 @@
 // The page of one node.
 
-import { curl, live, withQuery } from '../api.js';
+import { curl, live, reason, request, withQuery } from '../api.js';
 import { nodeName } from '../chart.js';
 import { cluster, consoleOf, follow, silent } from '../cluster.js';
 import { card, command, h, notice, put, refresh, tile } from '../dom.js';
 import { eventList, loadEvents } from '../events.js';
-import { ago, bytes, clock, count, duration, number, percent } from '../format.js';
+import { ago, bytes, clock, count, duration, number, percent, quote } from '../format.js';
 import { charts, hasHistory, loadHistories } from '../history.js';
 import { nodeLink, stateBadge } from '../member.js';
 
@@ -48,6 +48,19 @@ function facts(m) {
   return h('dl', { class: 'about' }, rows.filter(([, value]) => value).map(([name, value]) => [h('dt', {}, name), h('dd', {}, value)]));
 }
 
+/**
+ * Shows the server's judgement in the server's words.
+ * @param {string} name
+ * @param {import('../api.js').Answer} answer
+ */
+function stopVerdict(name, answer) {
+  if (answer.status === 409) return notice('warn', `No, do not stop ${name}: ${answer.json?.detail}.`);
+  if (!answer.json?.may_stop) return notice('plain', `Not known. ${reason(answer)}`);
+  /** @type {string[]} */
+  const costs = answer.json.costs ?? [];
+  return [notice('good', `Yes: ${answer.json.reason}.`), costs.map((cost) => notice('warn', `Cost: ${cost}.`))];
+}
+
 /** @type {import('../app.js').Page} */
 export async function nodePage(main, query, signal) {
   const name = query.get('name') ?? cluster.node;
@@ -56,7 +69,9 @@ export async function nodePage(main, query, signal) {
   const witnesses = () => [...new Set([name, cluster.node])].flatMap(named); // another node has seen this one go and come
   const [head, figures, about] = [h('div', { class: 'stack' }), h('div', { class: 'tiles' }), h('div', { id: 'facts' })];
   const [history, events] = [h('div', { class: 'charts' }), h('div', { class: 'events', tabindex: 0 })];
+  const [mayStop, mayStopPath] = [h('div', { id: 'may-stop', class: 'stack' }), `cluster/may-stop/${encodeURIComponent(name)}`];
   const details = h('div', { class: 'stack' }, cluster.whole && figures,
+    cluster.whole && card('May I stop this node?', '', mayStop, command(`dunlin may-stop ${quote(name)} --wait`)),
     cluster.whole && card('The last hour', '', history, command(curl(withQuery('cluster/history', { node: name })))),
     h('div', { class: cluster.whole ? 'split' : 'stack' },
       card('About', '', about, command(curl(cluster.whole ? 'cluster/overview' : 'cluster/members'))),
@@ -74,6 +89,9 @@ export async function nodePage(main, query, signal) {
     return refresh(about, facts(m));
   }, signal);
   if (!cluster.whole) return;
+  live(3000, async () => { // the page does not wait for this answer, which a frozen member delays
+    if (named(name).length) refresh(mayStop, stopVerdict(name, await request(mayStopPath, { signal, limit: 5000 })));
+  }, signal);
   await live(5000, async () => {
     await Promise.all([loadHistories(named(name), signal), loadEvents(witnesses(), signal)]);
     refresh(history, named(name).some(hasHistory) ? charts(named(name))
