@@ -171,8 +171,8 @@ func (c *cluster) readyFor(ordinal int) (time.Duration, bool) {
 	return 0, false
 }
 
-func (c *cluster) status(ordinal int) (string, error) {
-	return tryDocker("exec", c.pods[ordinal].container, "/dunlin", "status")
+func (c *cluster) dunlin(ordinal int, args ...string) (string, error) {
+	return tryDocker(append([]string{"exec", c.pods[ordinal].container, "/dunlin"}, args...)...)
 }
 
 // syncUntil runs the controller until a condition holds.

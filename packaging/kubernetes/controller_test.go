@@ -14,7 +14,7 @@ type machines interface {
 	start(ordinal int)
 	stop(ordinal int)
 	readyFor(ordinal int) (d time.Duration, ready bool)
-	status(ordinal int) (string, error) // of dunlin status in the pod
+	dunlin(ordinal int, args ...string) (string, error) // runs the program in the pod
 	pass(time.Duration)
 }
 

@@ -73,14 +73,15 @@ func (k *controller) command(t *testing.T, line string) (string, error) {
 	for ordinal, p := range k.records {
 		name := k.podName(ordinal)
 		list += fmt.Sprintf("%s ready=%t\n", name, k.readySince(ordinal, 0))
+		if args, ok := strings.CutPrefix(line, "kubectl exec "+name+" -- /dunlin "); ok {
+			return k.dunlin(ordinal, strings.Fields(args)...)
+		}
 		command, input, _ := strings.Cut(line, " -f - ")
 		switch command {
 		case "kubectl get pod/" + name + " -o name":
 			return "pod/" + name, nil
 		case "kubectl get pod/" + name + " -o jsonpath={.metadata.labels.controller-revision-hash}":
 			return strconv.Itoa(p.revision), nil
-		case "kubectl exec " + name + " -- /dunlin status":
-			return k.status(ordinal)
 		case "kubectl create --raw /api/v1/namespaces/default/pods/" + name + "/eviction":
 			var e policy.Eviction
 			if err := json.Unmarshal([]byte(input), &e); err != nil || e.Name != name || e.GroupVersionKind() != policy.SchemeGroupVersion.WithKind("Eviction") {

@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ type paper struct {
 	now          time.Duration
 	started      map[int]time.Duration
 	down, cutOff map[int]bool // not ready; ready, but without contact to its peers
+	older        bool         // the program lacks may-stop
 	founded      bool
 	minReady     time.Duration
 	onStop       func()
@@ -41,8 +43,15 @@ func (p *paper) readyFor(ordinal int) (time.Duration, bool) {
 	return d, d >= 0 && p.founded && !p.down[ordinal]
 }
 
-func (p *paper) status(int) (string, error) {
-	if len(p.cutOff) > 0 {
+func (p *paper) dunlin(_ int, args ...string) (string, error) {
+	switch mayStop := args[0] == "may-stop"; {
+	case mayStop && p.older:
+		return "", errors.New("dunlin: unexpected argument may-stop; see dunlin --help")
+	case mayStop && len(p.cutOff) > 0:
+		return "", errors.New("dunlin: do not stop " + args[1])
+	case mayStop:
+		return args[1] + " may stop", nil
+	case len(p.cutOff) > 0:
 		return "2 of 3 members alive\nunder-replicated: 1024 of 1024 partitions; no answer", nil
 	}
 	return "3 of 3 members alive\nunder-replicated: 0 of 1024 partitions; all data is on all its replicas", nil
@@ -90,7 +99,8 @@ func TestRollout(t *testing.T) {
 	}{
 		"nothing fails":           {func(*paper) {}, "replaced 3 of 3", "new new new"},
 		"a pod is down":           {func(p *paper) { p.down[0] = true }, "dunlin-0 ready=false", "old old old"},
-		"a pod is cut off":        {func(p *paper) { p.cutOff[1] = true }, "under-replicated: 1024", "old old old"},
+		"a pod is cut off":        {func(p *paper) { p.cutOff[1] = true }, "do not stop dunlin-2", "old old old"},
+		"a pod of 0.5 is cut off": {func(p *paper) { p.cutOff[1], p.older = true, true }, "under-replicated: 1024", "old old old"},
 		"a pod fails on the way":  {func(p *paper) { p.onStop = func() { p.down[0] = true } }, "2 of 3 pods", "old old new"},
 		"the new pod never works": {func(p *paper) { p.onStop = func() { p.down[2] = true } }, "dunlin-2 ready=false", "old old new"},
 	} {
