@@ -21,6 +21,7 @@ var adminRows = []row{
 		first, _, _ := strings.Cut(p.out(), "\n")
 		must(x.T, x.checkStatus(first))
 	}},
+	{"may-stop", "", func(x *cell) { x.prints("n1 may stop", "n1", "--wait") }},
 	{"bucket ls", "", func(x *cell) { x.prints("late") }},
 	{"bucket show", "", func(x *cell) { x.prints("7h", "late") }},
 	{"bucket set", "", func(x *cell) {
