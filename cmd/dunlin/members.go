@@ -137,10 +137,14 @@ func (c *changeFlags) change(ctx context.Context, s *streams, ch client.Change) 
 		return plain(err)
 	}
 	fmt.Fprintf(s.out, "epoch %d is decided\n", epoch)
-	if c.NoWait {
-		return nil
+	decided := decidedChange{s, cluster, ch, plan, before}
+	if !c.NoWait {
+		if err = decided.finish(ctx, epoch); err == nil {
+			return nil
+		}
 	}
-	return decidedChange{s, cluster, ch, plan, before}.finish(ctx, epoch)
+	decided.warnOfRegion()
+	return err
 }
 
 // confirm reads a yes from a person.

@@ -78,12 +78,27 @@ func (d decidedChange) awaitHeir(ctx context.Context, epoch uint64, old client.M
 	}
 }
 
+// warnOfRegion is for a command that ends before a replacement has ended. It names the step of restoreRegion, if that may be needed.
+func (d decidedChange) warnOfRegion() {
+	for _, old := range d.before {
+		if d.asked.Action == "replace" && (old.Name == d.asked.Node || old.ID == d.asked.Node) && d.heldRegionAlone(old, d.before) {
+			fmt.Fprintf(d.err, "warning: %s was the only member of its region; if the new node joins without partitions, "+
+				"run dunlin region add %s\n", old.Name, old.Region)
+		}
+	}
+}
+
+// heldRegionAlone reports whether old held copies, and no member of another name is in its region.
+func (d decidedChange) heldRegionAlone(old client.Member, members []client.Member) bool {
+	held := slices.ContainsFunc(d.plan.Nodes, func(n client.PlanShare) bool { return n.ID == old.ID && n.Before > 0 })
+	shared := slices.ContainsFunc(members, func(m client.Member) bool { return m.Region == old.Region && m.IsMember() && m.Name != old.Name })
+	return old.Region != "" && held && !shared
+}
+
 // restoreRegion makes the region of old hold copies again, if the removal of its only member has ended that.
 func (d decidedChange) restoreRegion(ctx context.Context, epoch uint64, old client.Member, members []client.Member) (uint64, error) {
-	held := slices.ContainsFunc(d.plan.Nodes, func(n client.PlanShare) bool { return n.ID == old.ID && n.Before > 0 })
 	holds := slices.ContainsFunc(members, func(m client.Member) bool { return m.Region == old.Region && m.Partitions > 0 })
-	shared := slices.ContainsFunc(members, func(m client.Member) bool { return m.Region == old.Region && m.IsMember() && m.Name != old.Name })
-	if old.Region == "" || !held || holds || shared {
+	if holds || !d.heldRegionAlone(old, members) {
 		return epoch, nil
 	}
 	epoch, err := d.cluster.Apply(ctx, client.Change{Action: "add-region", Region: old.Region})

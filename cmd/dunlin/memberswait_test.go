@@ -62,3 +62,17 @@ func TestAChangeIsDoneOnlyWithItsResult(t *testing.T) {
 		})
 	}
 }
+
+func TestAnUnfinishedReplacementNamesItsRegion(t *testing.T) {
+	for other, warns := range map[string]bool{"europe": true, "asia": false} {
+		var out strings.Builder
+		decidedChange{
+			streams: &streams{err: &out}, asked: client.Change{Action: "replace", Node: "n3"},
+			plan:   client.Plan{Nodes: []client.PlanShare{{ID: "3", Before: 64}}},
+			before: []client.Member{{ID: "3", Name: "n3", Region: "asia", State: "member"}, {Name: "n4", Region: other, State: "member"}},
+		}.warnOfRegion()
+		if strings.Contains(out.String(), "dunlin region add asia") != warns {
+			t.Errorf("beside a member in %s: %q", other, &out)
+		}
+	}
+}
