@@ -52,6 +52,7 @@ func TestAForcedRemovalNeedsWhoLeaves(t *testing.T) {
 		if _, err := a.Apply(ctx, forced("c,d,e")); err == nil {
 			t.Error("made without f")
 		}
+		w.awaitDown(nodes[5:], a, b) // or f would tell the lost side that they are alive
 		w.together()
 		w.apart(nodes[:2], nodes[2:])
 		w.awaitWhole(time.Minute, nodes[2:]...)

@@ -135,11 +135,11 @@ func (c *Cluster) peerIsTheStaleCopy(id ring.NodeID) bool {
 }
 
 // InDoubt reports whether this node takes members for copies, and most members have not accepted it. A copy that is stopped counts, too: perhaps the
-// whole cluster was restored, and is just being restarted.
+// whole cluster was restored, and is just being restarted. A node is also in doubt while its peers list a twin.
 func (c *Cluster) InDoubt() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.layout != nil && !c.metMostLocked() &&
+	return c.doubt() != "" || c.layout != nil && !c.metMostLocked() &&
 		slices.ContainsFunc(c.layout.Members, func(m ring.Member) bool { return c.copies[m.ID].restored })
 }
 

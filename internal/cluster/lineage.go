@@ -74,8 +74,8 @@ type forcedState struct {
 // leftBehind is the outage of a node without which the members of l went on.
 func leftBehind(l ring.Layout) outage {
 	return outage{cause: causeLeftBehind, lasts: true, text: fmt.Sprintf(
-		"left behind: %s went on without this node (epoch %d, lineage %s); %s",
-		epochs.Names(l), l.Epoch, lineageText(l.Lineages), removedAdvice)}
+		"left behind: %s went on without this node (epoch %d, lineage %s); %s. %s",
+		epochs.Names(l), l.Epoch, lineageText(l.Lineages), removedAdvice, restoredAdvice)}
 }
 
 // Apart names another lineage of this cluster, or another cluster of this name, that this node has met lately, and says what to do.

@@ -115,3 +115,23 @@ func TestAnEmptyNodeWaitsForAHolderThatOnlySeemsAlive(t *testing.T) {
 		w.awaitMountWait(w.startEmpty("d", true))
 	})
 }
+
+// Two of four members cannot vote, so the first volume also brings the votes back.
+func TestFourMembersMountOneVolumeAfterTheOther(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, nodes := w.members(4)
+		w.lose(nodes[:2], nodes[2:]...)
+		for i := 2; i < 4; i++ {
+			cfg := w.config(cfgs[i].Name, abc)
+			cfg.Self, cfg.Replace = nodeID(cfg.Name+" empty"), true
+			nodes[i] = w.start(cfg, addrOf(i+1))
+		}
+		time.Sleep(time.Minute)
+		w.kill(nodes[2])
+		w.start(cfgs[2], addrOf(3))
+		time.Sleep(time.Minute)
+		if nodes[0].isRemoved(cfgs[3].Self) {
+			t.Error("the return of c's volume has cost d's")
+		}
+	})
+}

@@ -129,6 +129,9 @@ func (c *Cluster) Refused(id ring.NodeID, text string) {
 		defer c.mu.Unlock()
 		// A node that has stored a forced removal does not count what the lost side has decided.
 		o.cause, o.lasts = causeRemoved, c.pendingLocked() == nil
+		if o.lasts {
+			o.text += ". " + restoredAdvice
+		}
 		c.stopServingLocked(o)
 	}
 }

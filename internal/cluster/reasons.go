@@ -24,6 +24,8 @@ const (
 	newNodeAdvice = "to bring the node back as a new one, move its directory aside, and start the node with an empty directory"
 	// removedAdvice ends the texts about a removed node.
 	removedAdvice = "the members never merge its data; " + newNodeAdvice
+	// restoredAdvice follows removedAdvice in a stored outage. A node that a restore has left out may have reported the removal.
+	restoredAdvice = "If you took the cluster back to before the removal, delete only " + behindFile + ", and restart the node"
 
 	twinAnswers = "another live process answers with this node's id"
 	behindFile  = "state/" + keyBehind

@@ -109,7 +109,7 @@ func TestARemovedNodeRemembersItsRemoval(t *testing.T) {
 			w.kill(n)
 		}
 		d := w.start(cfgs[3], addrOf(4))
-		w.awaitText(0, d, WasRemoved, "aside")
+		w.awaitText(0, d, WasRemoved, "aside", behindFile)
 		if !d.Stopped() {
 			t.Error("the node would acknowledge writes")
 		}

@@ -120,7 +120,7 @@ func (c *Cluster) Ready() error {
 	if gone != "" && c.takenBackLocked() {
 		gone = "the leave of this node was taken back, and it prepares to be a member again"
 	}
-	reason = cmp.Or(reason, c.fork, gone)
+	reason = cmp.Or(reason, c.fork, gone, c.doubt())
 	if reason == "" && c.snapshot.Load() == nil {
 		reason = cmp.Or(c.wait, "looking for the cluster")
 	}

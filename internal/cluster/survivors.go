@@ -105,7 +105,11 @@ func (v survivors) mayAdmit(ctx context.Context, s epochs.State, j *joinRequest)
 		defer cancel()
 		j.risky = v.risksWrites(ctx, s, old.ID)
 		if epochs.Attend(newest, c.Alive) == epochs.NoMajority || errors.Is(v.missingVotes(ctx, newest), errUnknownStart) {
-			return fmt.Errorf("too few members can vote on --replace: %s", epochs.VoteAdvice(s.Layouts, c.Alive))
+			err := fmt.Errorf("too few members can vote on --replace: %s", epochs.VoteAdvice(s.Layouts, c.Alive))
+			if c.mounts.check(j.member, j.risky, c.Members()) != nil { // the wait goes on when the first volume brings the votes back
+				err = fmt.Errorf("%w, and %w", errMountWait, err)
+			}
+			return err
 		}
 	}
 	_, err := c.admit(newest, s.Layouts, []joinRequest{*j})

@@ -20,6 +20,7 @@ import (
 const (
 	twinLimit = time.Second            // bounds the search for a twin, and with it the delay of a start
 	twinPause = 500 * time.Millisecond // between two peeks at a peer that lists this node's id at another address
+	twinDoubt = 3 * rejoinInterval     // how long such a listing counts
 )
 
 // twin is another process with this node's id, which answers or which a peer lists as alive.
@@ -36,29 +37,28 @@ type twinFinder struct {
 	addr  string // this process's advertised gossip address
 }
 
-// through returns the twin that is at an IP address, or that the node there lists, or nil. An error means that no node answers there.
-func (f twinFinder) through(ctx context.Context, addr string) (*twin, error) {
-	peer, err := peek(ctx, f.conf, addr)
-	if err != nil {
-		return nil, err
-	}
+// in returns the twin that the node at an IP address is, or that the node lists, or nil. peer is that node's state.
+func (f twinFinder) in(ctx context.Context, addr string, peer glimpse) *twin {
 	if peer.body != nil && peer.body.ID == f.self {
-		return f.other(addr, peer.body.Start), nil
+		return f.other(addr, peer.body.Start)
 	}
-	i := slices.IndexFunc(peer.nodes, func(n *memberlist.Node) bool { return n.Name == f.self.String() })
-	if i < 0 || peer.nodes[i].State == memberlist.StateLeft || nodeAddr(peer.nodes[i]) == f.addr {
-		return nil, nil
+	i := slices.IndexFunc(peer.nodes, func(n *memberlist.Node) bool {
+		id, m, _ := identify(n)
+		return id == f.self && m.Start != f.start && n.State != memberlist.StateLeft
+	})
+	if i < 0 {
+		return nil
 	}
-	listed := nodeAddr(peer.nodes[i])
+	listed := nodeAddr(peer.nodes[i]) // may be f.addr, and still lead to the twin: the settings may be copied, too
 	ctx, cancel := context.WithTimeout(ctx, twinLimit)
 	defer cancel()
 	if there, err := peek(ctx, f.conf, listed); err == nil && there.body != nil && there.body.ID == f.self {
-		return f.other(listed, there.body.Start), nil
+		return f.other(listed, there.body.Start)
 	}
-	if peer.nodes[i].State == memberlist.StateAlive {
-		return &twin{addr: listed}, nil
+	if peer.nodes[i].State == memberlist.StateAlive && listed != f.addr {
+		return &twin{addr: listed}
 	}
-	return nil, nil
+	return nil
 }
 
 // other returns the twin that has answered with a start id. It returns nil if this process has reached itself at a second address.
@@ -96,12 +96,13 @@ func (c *Cluster) FindTwin(ctx context.Context) error {
 	defer cancel()
 	var peeks sync.WaitGroup
 	ask := func(ip string) {
-		if t, _ := finder.through(ctx, ip); t != nil && t.start != 0 {
+		peer, _ := peek(ctx, *conf, ip) // an empty glimpse shows no twin
+		if t := finder.in(ctx, ip, peer); t != nil && t.start != 0 {
 			c.stopServing(t.outage(c.ancestry))
 			cancel()
 		}
 	}
-	peeks.Go(func() { ask(finder.addr) }) // the settings may be copied, too
+	peeks.Go(func() { ask(finder.addr) })
 	for _, addr := range c.targets(0) {
 		peeks.Go(func() {
 			for _, ip := range c.resolve(ctx, addr) {
@@ -113,35 +114,66 @@ func (c *Cluster) FindTwin(ctx context.Context) error {
 	return nil
 }
 
-// mayIntroduce reports whether a node answers at an IP address, and knows of no twin. If that node lists a twin that does not answer,
-// mayIntroduce waits a few seconds for the node to notice a crash.
+// mayIntroduce reports whether a node answers at an IP address, and knows of no twin of this node or of a live peer. A twin that is
+// only listed may have crashed, so mayIntroduce gives that node a few seconds to notice.
 func (c *Cluster) mayIntroduce(ctx context.Context, addr string) bool {
-	end := time.Now().Add(rejoinInterval)
-	t, err := c.twins.through(ctx, addr)
-	for t != nil && t.start == 0 && time.Now().Before(end) {
+	for end := time.Now().Add(rejoinInterval); ; {
+		peer, err := peek(ctx, c.twins.conf, addr)
+		if err != nil {
+			c.log.Debug("no exchange of states", "op", "rejoin", "addr", addr, "err", err)
+			return false
+		}
+		t := c.twins.in(ctx, addr, peer)
+		c.mu.Lock()
+		switch {
+		case t == nil:
+			t = c.twinOfPeer(peer)
+		case t.start == 0:
+			c.listedTwin = listedTwin{t.addr, time.Now()}
+		case !c.metMostLocked() || 2*c.countDead(c.layout, c.cfg.Self) >= len(c.layout.Members):
+			c.stopServingLocked(t.outage(c.ancestry))
+		}
+		refused := t != nil && (t.start != 0 || time.Now().After(end))
+		if refused && !c.Silent() && c.quiet("twin", time.Now()) {
+			c.log.Warn("another node knows a second process with a member's id, so this node keeps away from that node; "+
+				`if this repeats, one side runs on directory copies: follow "Directory copies" in the manual`,
+				"op", "rejoin", "addr", addr, "other", t.addr)
+		}
+		c.mu.Unlock()
+		if t == nil || refused {
+			return t == nil
+		}
 		select {
 		case <-ctx.Done():
 			return false
 		case <-time.After(twinPause):
 		}
-		t, err = c.twins.through(ctx, addr)
 	}
-	if err != nil {
-		c.log.Debug("no exchange of states", "op", "rejoin", "addr", addr, "err", err)
-		return false
+}
+
+// twinOfPeer returns a twin of a live peer that another node lists, or nil. An exchange with that node would show each twin to the other.
+func (t *peerTable) twinOfPeer(other glimpse) *twin {
+	for _, n := range other.nodes {
+		id, m, _ := identify(n)
+		if p := t.peers[id]; p != nil && p.alive && n.State == memberlist.StateAlive && p.GossipAddr != nodeAddr(n) && p.Start != m.Start {
+			return &twin{addr: nodeAddr(n)}
+		}
 	}
-	if t == nil {
-		return true
+	return nil
+}
+
+// listedTwin is the address at which a peer last listed a twin that did not answer.
+type listedTwin struct {
+	addr string
+	at   time.Time
+}
+
+// doubt says why this process may not serve alone: the peers are there, and cannot check its directory while it keeps away from them.
+// It is empty if nothing is in doubt.
+func (v *voterState) doubt() string {
+	if len(v.metSince) > 0 || time.Since(v.listedTwin.at) > twinDoubt {
+		return ""
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case t.start != 0 && !(c.metMostLocked() && 2*c.countDead(c.layout, c.cfg.Self) < len(c.layout.Members)):
-		c.stopServingLocked(t.outage(c.ancestry))
-	case c.quiet("twin", time.Now()):
-		c.log.Warn("another node lists a second process with this node's id, so this node keeps away from that node; "+
-			`if this repeats, one of the two processes runs on a directory copy: follow "Directory copies" in the manual`,
-			"op", "rejoin", "addr", addr, "other", t.addr)
-	}
-	return false
+	return fmt.Sprintf("the members still hear this node's id at %s. If the node has moved, wait some seconds. "+
+		`If this directory is a copy, follow "Directory copies" in the manual`, v.listedTwin.addr)
 }

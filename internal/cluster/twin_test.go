@@ -2,10 +2,13 @@ package cluster
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/memberlist"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
@@ -123,11 +126,46 @@ func TestACopyThatReachesItsOriginalLateStaysSilent(t *testing.T) {
 				t.Errorf("the copy would shake hands with %s", addr)
 			}
 			w.staysWhole(nodes...)
+			if hearsPeers := len(hidden) == 1; copied.InDoubt() != hearsPeers || (copied.Ready() != nil) != hearsPeers {
+				t.Errorf("with %v hidden, the copy is in doubt: %v, and says: %v", hidden, copied.InDoubt(), copied.Ready())
+			}
 			w.net.HealAll()
 			w.staysWhole(nodes...)
 			w.awaitText(0, copied, twinAnswers)
 		})
 	}
+}
+
+// advertisesB is the transport of a node whose setting advertise names the address of b.
+type advertisesB struct{ memberlist.Transport }
+
+func (advertisesB) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+	return net.IP{10, 0, 0, 2}, 7000, nil
+}
+
+func TestACopyWithCopiedSettingsAndALateNetworkStaysSilent(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, nodes := w.settled()
+		for i := range nodes {
+			w.net.Cut(addrOf(12), addrOf(1+i))
+		}
+		copied := w.startWith(copyOf(cfgs[1]), addrOf(12), func(c *Cluster) { c.cfg.Transport = advertisesB{c.cfg.Transport} })
+		time.Sleep(3 * time.Second)
+		w.net.HealAll()
+		w.staysWhole(nodes...)
+		w.awaitText(0, copied, "stays silent")
+	})
+}
+
+func TestCrashedNodesSwapTheirAddresses(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		cfgs, nodes := w.settled()
+		w.kill(nodes[0])
+		w.kill(nodes[1])
+		nodes[0], nodes[1] = w.startJournaled(cfgs[0], addrOf(2)), w.startJournaled(cfgs[1], addrOf(1))
+		time.Sleep(time.Minute)
+		w.staysWhole(nodes...)
+	})
 }
 
 // The copies have formed a cluster in a network of their own, and still have the originals among their seeds.
@@ -148,6 +186,9 @@ func TestAClusterOfCopiesKeepsAwayWhenTheNetworksMeet(t *testing.T) {
 		w.net.HealAll()
 		w.staysWhole(nodes...)
 		w.staysWhole(copies...)
+		w.stop(nodes[2]) // now the third copy finds no twin of its own
+		w.markDead(nodes[2])
+		w.staysWhole(nodes[:2]...)
 	})
 }
 

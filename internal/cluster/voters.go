@@ -112,4 +112,6 @@ type voterState struct {
 	greeted  map[ring.NodeID][]uint64 // the starts in the hello of each peer that this node has accepted last
 	metSince map[ring.NodeID]uint64   // of those that know of this node's start, too: the start that has answered last
 	meeting  map[ring.NodeID]bool     // peers that are being told of it
+
+	listedTwin listedTwin
 }

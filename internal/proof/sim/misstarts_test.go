@@ -11,14 +11,17 @@ var misstartRules = proofs{
 	{mutant{
 		"misstart-blind", "a copy does not look for its original",
 		"internal/cluster/twin.go", "	if peer.body != nil && peer.body.ID == f.self {",
-		"	if PLANTED {\nreturn nil, nil\n}\n	if peer.body != nil && peer.body.ID == f.self {",
+		"	if PLANTED {\nreturn nil\n}\n	if peer.body != nil && peer.body.ID == f.self {",
 	}, "internal/proof/sim TestAnOperatorStartsASnapshot"}, {mutant{
 		"misstart-late", "a copy looks for its original only at its start",
-		"internal/cluster/twin.go", "	if t == nil {", "	if t == nil || PLANTED {",
+		"internal/cluster/twin.go", "		t := c.twins.in(", "if PLANTED {\nreturn true\n}\n		t := c.twins.in(",
 	}, "internal/cluster TestACopyThatReachesItsOriginalLate"}, {mutant{
 		"misstart-handshake", "a copy shakes hands before it has looked for its original",
 		"internal/cluster/cluster.go", "!p.heard && c.pendingLocked() == nil", "!p.heard && c.pendingLocked() == nil && !PLANTED",
 	}, "internal/cluster TestACopyThatReachesItsOriginalLate"}, {mutant{
+		"misstart-bridge", "a copy whose original is down shows the other copies to their originals",
+		"internal/cluster/twin.go", "p.Start != m.Start {", "p.Start != m.Start && !PLANTED {",
+	}, "internal/cluster TestAClusterOfCopiesKeepsAway"}, {mutant{
 		"misstart-forgets", "a copy gets in when it restarts while its original is down",
 		"internal/cluster/twin.go", "cause: causeCopy, lasts: true", "cause: causeCopy, lasts: !PLANTED",
 	}, "internal/cluster TestASilencedCopyStaysOut"}, {mutant{
