@@ -62,6 +62,8 @@ services:
       <<: *settings
       DUNLIN_LEAVE_ON_STOP: "true"
       DUNLIN_LEAVE_TIMEOUT: 2m
+      # To recreate containers, Compose stops n1 to n3 first, and starts them only after the joiners have ended.
+      DUNLIN_LEAVE_ALONE_TIMEOUT: 5s
     ports: ["127.0.0.1::8000"]
 
 volumes:

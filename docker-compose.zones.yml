@@ -37,6 +37,7 @@ x-joining: &joining
   <<: *settings
   DUNLIN_LEAVE_ON_STOP: "true"
   DUNLIN_LEAVE_TIMEOUT: 2m
+  DUNLIN_LEAVE_ALONE_TIMEOUT: 5s
 
 services:
   n1:

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -83,6 +84,7 @@ func (c Config) Validate() error {
 		{"zone", checkZone(c.Zone)},
 		{"weight", checkRange(c.Weight, 1, maxWeight)},
 		{"leave-timeout", checkLeave(c.LeaveTimeout)},
+		{"leave-alone-timeout", checkLeave(cmp.Or(c.LeaveAlone, time.Second))}, // 0 turns it off
 		{"n", checkRange(c.N, 1, maxN)},
 		{"r", c.checkQuorum("r", c.R)},
 		{"w", c.checkQuorum("w", c.W)},

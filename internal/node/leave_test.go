@@ -142,6 +142,26 @@ func TestLeaveOnStopWithoutAMajority(t *testing.T) {
 	}
 }
 
+// Compose stops the other members first, and starts them only when this node has ended.
+func TestLeaveOnStopEndsEarlyWithoutOtherMembers(t *testing.T) {
+	tier.Heavy(t)
+	t.Parallel()
+	cfg := leavers(t, 3)
+	cfg[2].LeaveAlone = time.Second
+	nodes := []*Node{start(t, cfg[0]), start(t, cfg[1])}
+	last := runs(t, cfg[2])[0]
+	ready(t, nodes...)
+	for _, n := range nodes {
+		if err := n.Stop(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	last.stop()
+	if err := <-last.ended; err == nil || !strings.Contains(err.Error(), "--leave-alone-timeout") {
+		t.Fatal(err)
+	}
+}
+
 // With less members than N every key would have a replica less, so that a node does not go unasked. A node that never was
 // a member just ends.
 func TestLeaveOnStopMustStay(t *testing.T) {

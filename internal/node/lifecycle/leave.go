@@ -18,11 +18,11 @@ const (
 )
 
 // Leave proposes the layout without this node, and waits at most timeout until the node has handed over what it holds. Nil
-// means that the cluster needs nothing from this disk.
-func (m *Manager) Leave(ctx context.Context, timeout time.Duration) error {
+// means that the cluster needs nothing from this disk. Unless alone is 0, Leave gives up when no other member has been alive for so long.
+func (m *Manager) Leave(ctx context.Context, timeout, alone time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	logged := ""
+	logged, inCompany := "", time.Now()
 	var last error
 	for {
 		e := m.deps.Cluster.Epochs()
@@ -31,6 +31,12 @@ func (m *Manager) Leave(ctx context.Context, timeout time.Duration) error {
 		}
 		if err := m.deps.Cluster.Ready(); e != nil && err != nil { // the others refuse this process
 			return fmt.Errorf("--leave-on-stop: this node stays a member: %w", err)
+		}
+		if e == nil || len(m.deps.LivePeers()) > 0 {
+			inCompany = time.Now()
+		} else if alone > 0 && time.Since(inCompany) >= alone {
+			return fmt.Errorf("--leave-alone-timeout (DUNLIN_LEAVE_ALONE_TIMEOUT): this node has not handed over, "+
+				"because no other member has been alive for %s; start it again with its data", alone)
 		}
 		var text string
 		switch {
