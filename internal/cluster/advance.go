@@ -197,7 +197,11 @@ func (c *Cluster) names(ids []ring.NodeID) []string {
 				out[i] = m.Name
 			}
 		}
-		if !c.Alive(id) {
+		switch heir, _ := c.newcomer(out[i]); {
+		case c.Alive(id):
+		case heir != nil:
+			out[i] += " (does not answer: mount its volume, or confirm the loss with dunlin replace " + out[i] + ")"
+		default:
 			out[i] += " (does not answer: start it, or see dunlin remove)"
 		}
 	}

@@ -19,8 +19,9 @@ const (
 
 // These match memberlist's lines.
 var (
-	// The cluster reports these itself, once and with advice.
+	// The cluster reports these itself, once and with advice. A stream without a label is a peek that has ended early.
 	reportedLine = regexp.MustCompile(`^(ignoring alive message|Conflicting address|Push/Pull with|Failed to push local state|` +
+		`Got ping for unexpected node|discarding stream with unacceptable label ""|` +
 		`Failed fallback TCP ping|Failed to send (ack|UDP ping|UDP compound ping|indirect ping|indirect UDP ping))`)
 	secretLine  = regexp.MustCompile(`no installed keys could decrypt|Decrypt packet failed|remote state is (not )?encrypted`)
 	suspectLine = regexp.MustCompile(`^(?:Suspect|Marking) (\S+) (?:has|as) failed`)
@@ -84,7 +85,7 @@ func (g *gossipLog) warnOfSecret(line string) {
 	g.notes.Unlock()
 	if due {
 		g.log.Warn("another node does not have the same secret as this one, so the two cannot work together; "+
-			"give all nodes the same --secret (DUNLIN_SECRET)", "op", "gossip", "err", line)
+			"if both belong to one cluster, give all nodes the same --secret (DUNLIN_SECRET)", "op", "gossip", "err", line)
 	}
 }
 

@@ -120,8 +120,8 @@ func (c *Cluster) checkCopies() {
 		}
 	}
 	if 2*refused > len(c.layout.Members) {
-		c.stopServingLocked(outage{cause: causeCopy, text: RolledBack + ": most members seem to run on older copies of their directories. " +
-			`Keep all directories, and follow "Directory copies" in the manual`})
+		c.stopServingLocked(outage{cause: causeCopy, text: RolledBack + ": most members seem to run on older copies of their directories, " +
+			`or this directory comes from a cluster of copies. Keep all directories, and follow "Directory copies" in the manual`})
 	}
 }
 

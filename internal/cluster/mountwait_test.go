@@ -1,10 +1,12 @@
 package cluster
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/internal/proof/poll"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -132,6 +134,21 @@ func TestFourMembersMountOneVolumeAfterTheOther(t *testing.T) {
 		time.Sleep(time.Minute)
 		if nodes[0].isRemoved(cfgs[3].Self) {
 			t.Error("the return of c's volume has cost d's")
+		}
+	})
+}
+
+// Two of five disks are lost. The replacement of the first member waits for the second one.
+func TestAChangeNamesTheReplacementThatItWaitsFor(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		_, nodes := w.members(5)
+		w.lose(nodes[:3], nodes[3:]...)
+		for i, name := range []string{"d", "e"} {
+			w.awaitText(time.Minute, w.start(w.emptied(name, abc, "empty "+name), addrOf(4+i)), "dunlin replace")
+		}
+		apply(t, nodes[0], epochs.Request{Action: epochs.ActionReplace, Node: "d"})
+		if waits := strings.Join(nodes[0].Progress().Waiting, "; "); !strings.Contains(waits, "dunlin replace e") {
+			t.Error(waits)
 		}
 	})
 }

@@ -18,8 +18,8 @@ const (
 // No advice deletes a directory, because a node cannot know which one is good. After a restore, the good nodes are refused, too.
 const (
 	// copyAdvice ends the texts about a rolled back directory.
-	copyAdvice = `keep this directory, and follow "Directory copies" in the manual. If only this node went back: stop it, ` +
-		"move the directory aside, start the node, and run `dunlin replace` through a member"
+	copyAdvice = `keep this directory, and follow "Directory copies" in the manual. Start the node with the directory that ran last. ` +
+		"If that one is lost, and the other members serve: move this one aside, restart the node, and run `dunlin replace`"
 	// newNodeAdvice ends the texts about a node that is no member any more.
 	newNodeAdvice = "to bring the node back as a new one, move its directory aside, and start the node with an empty directory"
 	// removedAdvice ends the texts about a removed node.

@@ -77,8 +77,8 @@ func (t twin) outage(ancestry map[uint64]bool) outage {
 		return outage{cause: causeCopy, lasts: true, text: text + "This directory was copied from that node while the node ran. " +
 			`To use the copy, follow "Directory copies" in the manual, and delete ` + behindFile + " in this directory"}
 	}
-	return outage{cause: causeCopy, text: text + "Keep both directories. If that process runs on the copy, stop that process, " +
-		`and restart this node. If this directory is the copy, follow "Directory copies" in the manual`}
+	return outage{cause: causeCopy, text: text + "Keep both directories. If the members work with that process, stop this one. " +
+		`Otherwise follow "Directory copies" in the manual`}
 }
 
 // FindTwin asks the seeds and the known peers whether another process runs with this node's id. If one does, this process becomes

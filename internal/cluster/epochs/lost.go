@@ -58,7 +58,8 @@ func VoteAdvice(live []ring.Layout, alive func(ring.NodeID) bool) string {
 	case attendance == AmpleMajority:
 		return "wait a few seconds; if this lasts, check that the members reach each other's RPC ports"
 	case attendance == NoMajority:
-		return start + ". If half of the members or more are lost for good, see dunlin remove --force"
+		return start + " with their own directories: check the mounts. " +
+			"If half of the members or more are lost for good, see dunlin remove --force"
 	case len(names) == 1:
 		return fmt.Sprintf("%s with its directory. If that is lost for good, run `dunlin replace %s` or `dunlin remove %[2]s`", start, all)
 	}
