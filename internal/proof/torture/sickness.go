@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/dev/ailment"
+	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/internal/proof/workload"
 )
 
@@ -65,6 +66,7 @@ func (f *faults) stall() {
 // examine makes one node of the calm cluster sick in several ways, one at a time. Only then can it be judged whether requests fail.
 // The error is one of the machine.
 func (r *run) examine(ctx context.Context) (err error) {
+	trusted := time.Now().Add(peer.Probation)
 	rnd := rand.New(rand.NewPCG(r.opt.Seed, 1<<35))
 	x := workload.Examination{Client: r.observer, Nodes: r.reachable(), Sick: rnd.IntN(len(r.members)), Strong: r.opt.Durability != "os"}
 	for name, properties := range x.Buckets() {
@@ -88,7 +90,13 @@ func (r *run) examine(ctx context.Context) (err error) {
 		{"fast clock", wrongClock(40 * time.Minute)},
 		{"slow clock", wrongClock(-40 * time.Minute)},
 		{"stalled disk", func() error { return x.StalledDisk(func(stalled bool) { afflict(ailment.State{Stalled: stalled}) }) }},
-		{"flapping node", func() error { return x.Flapping(func(away bool) { err = errors.Join(err, m.Signal(signals[away])) }) }},
+		{"flapping node", func() error {
+			// The earlier faults have put the other nodes on probation, too: see TestAFlappingNodeIsAvoidedOnlyBesideTrustedOnes in sim.
+			if !pause(ctx, time.Until(trusted)) {
+				return nil
+			}
+			return x.Flapping(func(away bool) { err = errors.Join(err, m.Signal(signals[away])) })
+		}},
 	} {
 		if ctx.Err() != nil || err != nil {
 			break
