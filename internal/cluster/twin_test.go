@@ -224,14 +224,15 @@ func (w *world) refusedCopy() ([]Config, []*Cluster) {
 	}
 	time.Sleep(10 * time.Second)
 	w.lose([]*Cluster{nodes[0], nodes[2]}, nodes[1])
+	time.Sleep(5 * time.Second) // now gossip accepts the address of the copy
 	w.awaitText(time.Minute, w.startJournaled(cfg, addrOf(12)), RolledBack)
+	time.Sleep(leaveTimeout) // the copy announces that it leaves gossip
 	return cfgs, nodes
 }
 
 func TestARefusedCopyDoesNotBlockItsOriginal(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		cfgs, nodes := w.refusedCopy()
-		time.Sleep(time.Second)
 		nodes[1] = w.startJournaled(cfgs[1], addrOf(2))
 		time.Sleep(10 * time.Second)
 		w.staysWhole(nodes...)
