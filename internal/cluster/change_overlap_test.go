@@ -100,17 +100,21 @@ func TestAChangeWaitsForTheOneBefore(t *testing.T) {
 		}
 
 		e := w.start(w.config("e", abc), addrOf(5))
+		waitsAt := func(what string) *Cluster {
+			i := -1
+			poll.Eventually(w.t, time.Minute, "the status names what waits", func() bool {
+				i = slices.IndexFunc(nodes, func(c *Cluster) bool { return strings.Contains(strings.Join(c.Progress().Waiting, "; "), what) })
+				return i >= 0
+			})
+			return nodes[i]
+		}
+		proposer := waitsAt("join e") // of both changes: two proposers could meet in one epoch, and one would get a conflict
 		result := make(chan error, 1)
 		go func() {
-			_, err := nodes[0].Apply(t.Context(), epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
+			_, err := proposer.Apply(t.Context(), epochs.Request{Action: epochs.ActionUpdate, Node: "a", Weight: 2})
 			result <- err
 		}()
-		poll.Eventually(w.t, time.Minute, "the status names what waits", func() bool {
-			asked := func(c *Cluster, what string) bool {
-				return strings.Contains(strings.Join(c.Progress().Waiting, "; "), what)
-			}
-			return asked(nodes[0], "update a") && slices.ContainsFunc(nodes, func(c *Cluster) bool { return asked(c, "join e") })
-		})
+		waitsAt("update a")
 		w.awaitText(time.Minute, e, "waits until the change under way (epoch 2) has ended")
 
 		filled.Store(true)
