@@ -67,7 +67,7 @@ func (c *Cluster) tellBehind(name string) {
 type forcedState struct {
 	promise *promise
 	made    digest // the forced removal that all who are left are known to have stored
-	apart   string // a peer goes by another lineage
+	apart   string // a peer uses another lineage
 	apartAt time.Time
 }
 

@@ -152,7 +152,7 @@ func TestNobodyVotesForAnUnreadableLayout(t *testing.T) {
 	})
 }
 
-// One of three is lost for good, and another one was restarted. Whoever is asked for another change says what to do, and the
+// One of three is lost for good, and another one was restarted. A node that is asked for another change says what to do, and the
 // restarted one says so by itself.
 func TestWhoIsAskedTellsWhyTheOthersDoNotVote(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
