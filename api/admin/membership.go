@@ -37,6 +37,7 @@ var (
 type MemberChange struct {
 	Action string  // join (plans only), leave, remove, replace, update, cancel, bucket, add-region, drop-region
 	Node   string  // name or id; of remove, a comma list of them
+	With   string  // of replace: the name of the new node; empty: the name of the member
 	Region string  // of add-region, drop-region and join
 	Weight int     // 0: as it is
 	Zone   *string // nil: as it is

@@ -1,7 +1,6 @@
 package epochs
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,15 +22,6 @@ type Planner struct {
 	Newcomer func(name string) (*Newcomer, error)
 	// Lineage is the id that a forced removal gets. It must be random.
 	Lineage [16]byte
-}
-
-// Newcomer is a node that waits to replace the member whose name it has.
-type Newcomer struct {
-	ID         ring.NodeID
-	Region     string
-	Zone       string
-	Weight     int
-	Partitions int // its setting; 0: not known yet
 }
 
 // Next returns the layout that follows the live ones, which are given oldest first. Errors wrap ErrRequest or ring.ErrInvalid.
@@ -66,7 +56,7 @@ func (p Planner) Next(req Request, live []ring.Layout) (ring.Layout, error) {
 		}
 		return without(live[len(live)-1:], ring.Change{Leave: []ring.NodeID{m.ID}})
 	case ActionReplace:
-		return p.replace(m, newest, live)
+		return p.replace(m, req.With, live)
 	case ActionUpdate:
 		if req.Weight != 0 {
 			m.Weight = req.Weight
@@ -172,38 +162,6 @@ func planJoin(req Request, newest ring.Layout) (ring.Layout, error) {
 		m.Zone = *req.Zone
 	}
 	return newest.Next(ring.Change{Join: []ring.Member{m}})
-}
-
-// replace gives a lost member's place to the newcomer with its name. A change that is under way may be waiting for the lost
-// member. In that case replace only removes the member, and the newcomer joins when the change has ended.
-func (p Planner) replace(old ring.Member, newest ring.Layout, live []ring.Layout) (ring.Layout, error) {
-	if p.Alive(old.ID) {
-		return ring.Layout{}, Refuse("%s answers, so there is nothing to replace", old.Name)
-	}
-	n, err := p.Newcomer(old.Name)
-	switch {
-	case err != nil:
-		return ring.Layout{}, Refuse("%w", err)
-	case n != nil && n.Partitions != 0 && n.Partitions != newest.Partitions:
-		return ring.Layout{}, Refuse("the new %q is set to %d partitions, the cluster has %d: start it with --partitions %d", old.Name, n.Partitions, newest.Partitions, newest.Partitions)
-	case n == nil:
-		return ring.Layout{}, Refuse("no new node is called %q: start one under this name with an empty directory first, or remove the member", old.Name)
-	}
-	m := ring.Member{ID: n.ID, Name: old.Name, Zone: cmp.Or(n.Zone, old.Zone), Weight: n.Weight, Region: n.Region}
-	if err := SameRegion(old, m); err != nil {
-		return ring.Layout{}, err
-	}
-	if len(live) > 1 {
-		return without(live, ring.Change{Remove: []ring.NodeID{old.ID}})
-	}
-	if err := p.MayAdmit(newest, m); err != nil {
-		return ring.Layout{}, err
-	}
-	next, err := newest.Next(ring.Change{Replace: map[ring.NodeID]ring.Member{old.ID: m}, Remove: []ring.NodeID{old.ID}})
-	if err != nil {
-		return ring.Layout{}, err
-	}
-	return next, p.KnowRegions(live, next)
 }
 
 // Force returns the layout of a forced removal of members, given by name or id. Members that were leaving stay.

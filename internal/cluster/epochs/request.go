@@ -28,6 +28,7 @@ const (
 type Request struct {
 	Action Action
 	Node   string  // a name, or an id in hexadecimal; empty for ActionCancel. For ActionRemove a comma list of them
+	With   string  // ActionReplace: the name of the new node; empty: the name of the member
 	Region string  // ActionAddRegion, ActionDropRegion, ActionJoin
 	Weight int     // ActionUpdate, ActionJoin; 0: unchanged, or 1 for a join
 	Zone   *string // ActionUpdate, ActionJoin; nil: unchanged
