@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/dunlindb/dunlin/coordinator"
+	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/peer"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -42,6 +43,16 @@ func (n *Node) otherMembers() (out []ring.NodeID) {
 	for _, m := range e.Members() {
 		if m.ID != n.self() {
 			out = append(out, m.ID)
+		}
+	}
+	return out
+}
+
+// waitingNodes lists the live nodes that have never been members.
+func (n *Node) waitingNodes() (out []ring.Member) {
+	for _, m := range n.cluster.Members() {
+		if m.Alive && (m.State == cluster.StateWaiting || m.State == cluster.StateLeftBehind) {
+			out = append(out, ring.Member{ID: m.ID, Name: m.Name, Region: m.Region, Zone: m.Zone, Weight: m.Weight})
 		}
 	}
 	return out

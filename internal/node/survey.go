@@ -22,7 +22,7 @@ func (n *Node) joinSurvey() {
 	v := n.view() // Stop clears n.store
 	n.surveyor = &survey.Surveyor{
 		Self: n.self(), Alive: n.cluster.Alive, Call: n.toAllMembers().Call, Ping: coordinator.EndpointPing,
-		Own: func() survey.Report { return n.ownReport(v) },
+		Own: func() survey.Report { return n.ownReport(v) }, Waiting: n.waitingNodes,
 		Epochs: func() *ring.Epochs {
 			if v.Ready() != nil { // other members may refuse its calls, although they are well
 				return nil
@@ -44,6 +44,7 @@ func (n *Node) ownReport(v view) (r survey.Report) {
 	if c, known := v.store.Contents(); known {
 		r.Contents = new(survey.Contents{Keys: c.Keys, Bytes: c.Bytes})
 	}
+	r.Disk, r.NoFsync = diskReport(v.store), n.cfg.Durability == config.DurabilityOS
 	e := v.Epochs()
 	if e == nil {
 		r.Doubts = map[survey.Reason][]int{survey.NotReady: nil}
@@ -51,7 +52,7 @@ func (n *Node) ownReport(v view) (r survey.Report) {
 	}
 	reading, gaps := e.Reading(), n.syncer.Gaps()
 	r.Doubts = map[survey.Reason][]int{survey.Filling: gaps.Filling, survey.Damaged: gaps.Damaged, survey.Uncompared: gaps.Uncompared}
-	r.Changing, r.NoFsync = e.Changing(), n.cfg.Durability == config.DurabilityOS
+	r.Changing = e.Changing()
 	r.WrongClock = n.health.Verdict().Clock.Sickness == health.ClockContradicted
 	if v.Ready() != nil {
 		r.Doubts[survey.NotReady] = e.Held(n.self())

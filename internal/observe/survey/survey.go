@@ -61,6 +61,7 @@ type Contents struct {
 type Report struct {
 	Contents *Contents        `json:"contents,omitempty"` // nil: not counted yet
 	Doubts   map[Reason][]int `json:"doubts,omitempty"`   // partitions
+	Disk     *Disk            `json:"disk,omitempty"`     // nil: an older program, or a store in memory
 
 	Changing   bool `json:"changing,omitempty"`    // the node knows of a layout change
 	Stopping   bool `json:"stopping,omitempty"`    // the node finishes its last requests
@@ -100,16 +101,18 @@ type Result struct {
 	Epochs      *ring.Epochs
 	Members     map[ring.NodeID]Member
 	Replication *Replication
+	Waiting     map[ring.NodeID]Member // the nodes that wait to become members, as far as they have answered
 }
 
-// Surveyor takes surveys. All exported fields are required. It is safe for concurrent use.
+// Surveyor takes surveys. All exported fields but Waiting are required. It is safe for concurrent use.
 type Surveyor struct {
-	Self   ring.NodeID
-	Epochs func() *ring.Epochs // nil while this node is not ready
-	Alive  func(ring.NodeID) bool
-	Own    func() Report
-	Call   func(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error)
-	Ping   string // an endpoint that answers at once
+	Self    ring.NodeID
+	Epochs  func() *ring.Epochs // nil while this node is not ready
+	Alive   func(ring.NodeID) bool
+	Own     func() Report
+	Call    func(ctx context.Context, to ring.NodeID, endpoint string, body []byte) ([]byte, error)
+	Ping    string               // an endpoint that answers at once
+	Waiting func() []ring.Member // the live nodes that wait to become members
 
 	shared   singleflight.Group // of TakeWithLinks
 	begun    atomic.Uint64      // counts the shared surveys
@@ -151,12 +154,36 @@ func (s *Surveyor) take(ctx context.Context, question []byte) Result {
 	for i, m := range all {
 		asking.Go(func() { answers[i] = s.ask(ctx, e, m, question) })
 	}
+	waiting := s.askWaiting(ctx)
 	asking.Wait()
 	members := make(map[ring.NodeID]Member, len(all))
 	for i, m := range all {
 		members[m.ID] = answers[i]
 	}
-	return Result{s.Self, e, members, judge(e, answers)}
+	return Result{s.Self, e, members, judge(e, answers), waiting}
+}
+
+func (s *Surveyor) askWaiting(ctx context.Context) map[ring.NodeID]Member {
+	if s.Waiting == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	waiting := make(map[ring.NodeID]Member)
+	for _, m := range s.Waiting() {
+		asking.Go(func() {
+			answer := Member{Name: m.Name}
+			if body, err := s.Call(ctx, m.ID, Endpoint, nil); err == nil && json.Unmarshal(body, &answer.Report) == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				waiting[m.ID] = answer
+			}
+		})
+	}
+	asking.Wait()
+	return waiting
 }
 
 func (s *Surveyor) ask(ctx context.Context, e *ring.Epochs, m ring.Member, question []byte) Member {
