@@ -100,9 +100,10 @@ func (v survivors) missingVotes(ctx context.Context, l ring.Layout) error {
 // causes a forced removal, so if they cannot vote, the error says what an operator has to do.
 func (v survivors) mayAdmit(ctx context.Context, s epochs.State, j *joinRequest) error {
 	c, newest := v.c, *s.Newest()
-	if old, taken := c.namesake(j.member.Name, newest, s.Layouts); j.replace && taken && !c.Alive(old.ID) {
-		ctx, cancel := context.WithTimeout(ctx, voteTimeout*3/4) // the node waits voteTimeout for the answer
-		defer cancel()
+	ctx, cancel := context.WithTimeout(ctx, voteTimeout*3/4) // the node waits voteTimeout for the answer
+	defer cancel()
+	old, taken := c.namesake(j.member.Name, newest, s.Layouts)
+	if j.replace && taken && !c.Alive(old.ID) {
 		j.risky = v.risksWrites(ctx, s, old.ID)
 		if epochs.Attend(newest, c.Alive) == epochs.NoMajority || errors.Is(v.missingVotes(ctx, newest), errUnknownStart) {
 			err := fmt.Errorf("too few members can vote on --replace: %s", epochs.VoteAdvice(s.Layouts, c.Alive))
@@ -113,12 +114,41 @@ func (v survivors) mayAdmit(ctx context.Context, s epochs.State, j *joinRequest)
 		}
 	}
 	_, err := c.admit(newest, s.Layouts, []joinRequest{*j})
+	if err == nil && !taken && c.cfg.KeepSpares {
+		return v.holdSpare(ctx, s, j.member)
+	}
 	return err
 }
 
-// risksWrites reports whether giving up the member lost risks default writes. It calls the other members, because gossip reports two
-// simultaneous deaths some seconds apart.
+var errSpare = errors.New("this node waits as a spare")
+
+// holdSpare returns an error that wraps errSpare while a member is down, because a join could not end then.
+func (v survivors) holdSpare(ctx context.Context, s epochs.State, spare ring.Member) error {
+	c := v.c
+	down := slices.DeleteFunc(s.WaitedFor(), c.Alive)
+	if len(down) == 0 {
+		down = slices.DeleteFunc(s.WaitedFor(), v.rollCall(ctx, s))
+	}
+	if len(down) == 0 {
+		return nil
+	}
+	c.mu.Lock()
+	delete(c.joins, spare.ID)
+	c.mu.Unlock()
+	lost, _ := epochs.Find(s.Layouts, down[0].String())
+	return fmt.Errorf("%w until %s returns or is given up: dunlin status shows the countdown, and "+
+		"`dunlin replace %[2]s --with %s` gives %[2]s up at once", errSpare, lost.Name, spare.Name)
+}
+
+// risksWrites reports whether giving up the member lost risks default writes.
 func (v survivors) risksWrites(ctx context.Context, s epochs.State, lost ring.NodeID) bool {
+	answered := v.rollCall(ctx, s)
+	e := v.c.Epochs()
+	return e == nil || epochs.RisksDefaultWrites(e.Rings(), lost, answered)
+}
+
+// rollCall calls the members, because gossip reports a death some seconds late. The result tells which members have answered.
+func (v survivors) rollCall(ctx context.Context, s epochs.State) func(ring.NodeID) bool {
 	c := v.c
 	var answered sync.Map
 	var calls sync.WaitGroup
@@ -130,6 +160,5 @@ func (v survivors) risksWrites(ctx context.Context, s epochs.State, lost ring.No
 		})
 	}
 	calls.Wait()
-	e := c.Epochs()
-	return e == nil || epochs.RisksDefaultWrites(e.Rings(), lost, func(id ring.NodeID) bool { _, ok := answered.Load(id); return ok })
+	return func(id ring.NodeID) bool { _, ok := answered.Load(id); return ok }
 }

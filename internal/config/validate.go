@@ -85,6 +85,7 @@ func (c Config) Validate() error {
 		{"weight", checkRange(c.Weight, 1, maxWeight)},
 		{"leave-timeout", checkLeave(c.LeaveTimeout)},
 		{"leave-alone-timeout", checkLeave(cmp.Or(c.LeaveAlone, time.Second))}, // 0 turns it off
+		{"heal-after", checkHealAfter(c.HealAfter)},
 		{"n", checkRange(c.N, 1, maxN)},
 		{"r", c.checkQuorum("r", c.R)},
 		{"w", c.checkQuorum("w", c.W)},
@@ -280,6 +281,13 @@ func checkTimeout(d time.Duration) error {
 func checkLeave(d time.Duration) error {
 	if d < time.Second || d > maxLeave {
 		return fmt.Errorf("%s is out of range; use 1s..%s", d, maxLeave)
+	}
+	return nil
+}
+
+func checkHealAfter(d time.Duration) error {
+	if d != 0 && d < time.Second {
+		return fmt.Errorf("%s is less than 1s; give a time such as 30m, or 0s for never", d)
 	}
 	return nil
 }
