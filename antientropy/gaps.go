@@ -108,3 +108,23 @@ func (s *Syncer) Gaps() (gaps Gaps) {
 	}
 	return gaps
 }
+
+// ComparedSince reports whether this node has taken over all that the other live primaries of its partitions held at time t, or later.
+// It does not touch the disk.
+func (s *Syncer) ComparedSince(t time.Time) bool {
+	e := s.deps.View.Epochs()
+	if e == nil {
+		return false
+	}
+	if oldest := time.Now().Add(-comparedFor); t.Before(oldest) {
+		t = oldest
+	}
+	for _, p := range e.Reading().Owned(s.deps.Self) {
+		for _, id := range s.others(e, p) {
+			if !s.compared.since(p, id, t) && s.deps.View.Alive(id) {
+				return false
+			}
+		}
+	}
+	return true
+}

@@ -23,7 +23,8 @@ const (
 	// newNodeAdvice ends the texts about a node that is no member any more.
 	newNodeAdvice = "to bring the node back as a new one, move its directory aside, and start the node with an empty directory"
 	// removedAdvice ends the texts about a removed node.
-	removedAdvice = "the members never merge its data; " + newNodeAdvice
+	removedAdvice = "an operator or --heal-after gave the node up while it did not answer. " +
+		"Its directory is intact, but the members never merge its data; " + newNodeAdvice
 	// restoredAdvice follows removedAdvice in a stored outage. A node that a restore has left out may have reported the removal.
 	restoredAdvice = "If you took the cluster back to before the removal, delete only " + behindFile + ", and restart the node"
 

@@ -98,7 +98,7 @@ func (n *Node) newHandler() (*api.Handler, error) {
 		KV: n.newKV(), Drops: n.drops, Resets: n.resets, Hints: n.undelivered, Health: n.health, SessionNow: n.sessionNow,
 		Buckets: n.buckets, Access: n.access, Cluster: n.view(), Watch: n.watch.Load(), Explain: n.coordinator, Healing: healing{n}, Membership: membership{n},
 		Measured: n.coordinator.Measured, Vitals: n.vitals, Survey: n.surveyor.Take, Backups: n.backups, Feed: n.feed, Events: n.events,
-		SurveyWithLinks: n.surveyor.TakeWithLinks,
+		SurveyWithLinks: n.surveyor.TakeWithLinks, SelfHealing: n.keeper,
 
 		Peers: n.transport, Self: n.self(), Name: n.cfg.Name, Build: version.Get(), Registry: n.registry, Log: n.log, Now: n.now,
 	}, n.clientOptions())

@@ -57,6 +57,8 @@ func (n *Node) startCluster(ctx context.Context) error {
 	n.health.Start()
 	n.life.Start()
 	n.onStop(n.life.Close)
+	n.keeper.Start()
+	n.onStop(n.keeper.Close)
 	done := make(chan struct{})
 	n.onStop(func() { close(done) })
 	go func() {

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/singleflight"
 
+	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/health"
@@ -31,7 +32,8 @@ func (n *Node) joinSurvey() {
 		},
 	}
 	n.transport.Handle(survey.Endpoint, n.surveyor.Serve)
-	n.registry.MustRegister(&surveyCollector{surveyor: n.surveyor, view: v})
+	healing := func(found survey.Result) *client.HealStatus { return n.keeper.Status(found) }
+	n.registry.MustRegister(&surveyCollector{surveyor: n.surveyor, view: v, healing: healing})
 }
 
 // missesWrites reports whether the disk is stalled, failing, or too full for other nodes' writes.
@@ -44,7 +46,7 @@ func (n *Node) ownReport(v view) (r survey.Report) {
 	if c, known := v.store.Contents(); known {
 		r.Contents = new(survey.Contents{Keys: c.Keys, Bytes: c.Bytes})
 	}
-	r.Disk, r.NoFsync = diskReport(v.store), n.cfg.Durability == config.DurabilityOS
+	r.Disk, r.Healing, r.NoFsync = diskReport(v.store), n.keeper.Report(), n.cfg.Durability == config.DurabilityOS
 	e := v.Epochs()
 	if e == nil {
 		r.Doubts = map[survey.Reason][]int{survey.NotReady: nil}
@@ -97,12 +99,15 @@ var (
 type surveyCollector struct {
 	surveyor *survey.Surveyor
 	view     view
+	healing  func(survey.Result) *client.HealStatus
 	shared   singleflight.Group // concurrent scrapes share one survey
 }
 
 // Describe implements prometheus.Collector.
 func (c *surveyCollector) Describe(descs chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{underReplicatedDesc, roundTripDesc, keysDesc, tombstonesDesc, dataBytesDesc} {
+	for _, d := range []*prometheus.Desc{
+		underReplicatedDesc, roundTripDesc, keysDesc, tombstonesDesc, dataBytesDesc, healingHeldDesc, healingPausedDesc,
+	} {
 		descs <- d
 	}
 }
@@ -127,6 +132,11 @@ func (c *surveyCollector) Collect(metrics chan<- prometheus.Metric) {
 	result := shared.(survey.Result)
 	if r := result.Replication; r != nil && r.UnderReplicated != nil {
 		gauge(underReplicatedDesc, float64(*r.UnderReplicated))
+	}
+	if s := c.healing(result); s != nil {
+		held, paused := healingGauges(s)
+		gauge(healingHeldDesc, held)
+		gauge(healingPausedDesc, paused)
 	}
 	roundTrips := make(map[string]time.Duration) // a node and its replacement may have one name
 	for _, m := range result.Members {

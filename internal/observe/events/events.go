@@ -26,6 +26,7 @@ const (
 	Down      Kind = "down"      // a member stopped answering
 	Up        Kind = "up"        // a member answers again
 	Change    Kind = "change"    // a change of the layout began or ended
+	Healing   Kind = "healing"   // the members gave up a dead one after --heal-after
 	Repair    Kind = "repair"    // a repair began or ended
 	Hints     Kind = "hints"     // this node delivered hints
 	Quota     Kind = "quota"     // a bucket reached its max_size

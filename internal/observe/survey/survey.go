@@ -62,6 +62,7 @@ type Report struct {
 	Contents *Contents        `json:"contents,omitempty"` // nil: not counted yet
 	Doubts   map[Reason][]int `json:"doubts,omitempty"`   // partitions
 	Disk     *Disk            `json:"disk,omitempty"`     // nil: an older program, or a store in memory
+	Healing  *Healing         `json:"healing,omitempty"`  // nil: the node runs without --heal-after
 
 	Changing   bool `json:"changing,omitempty"`    // the node knows of a layout change
 	Stopping   bool `json:"stopping,omitempty"`    // the node finishes its last requests
