@@ -15,11 +15,17 @@ func (a *api) livez(w http.ResponseWriter, _ *http.Request, _ web.Query) *web.Pr
 // readyz answers 200 even if the disk is full. Otherwise a load balancer would send the node no reads either. Replicas with free
 // space coordinate the writes that this node gets. It answers 200 without a majority too, unless the check asks for one: reads with r=1
 // still work then. It answers 503 while this node's disk is sick and others are sound. The node still serves what reaches it.
+// With --heal-after, readyz also answers 503 until this node's join has ended, because an autoscaler stops the next machine after a 200.
 //
 // Health checks have no credentials, or forgotten ones, so they are answered whatever they give. Where credentials are required, only
 // with them the answer has reasons.
 func (a *api) readyz(w http.ResponseWriter, r *http.Request, _ web.Query) *web.Problem {
-	needsQuorum, p := quorumAsked(r)
+	needsQuorum, p := probeFlag(r, "quorum", false)
+	if p != nil {
+		return p
+	}
+	healing := a.deps.SelfHealing
+	needsData, p := probeFlag(r, "filled", healing != nil && healing.Enabled())
 	if p != nil {
 		return p
 	}
@@ -28,6 +34,9 @@ func (a *api) readyz(w http.ResponseWriter, r *http.Request, _ web.Query) *web.P
 	verdict := a.deps.Health.Verdict()
 	if err == nil && verdict.Avoided {
 		err = errors.New("not ready: " + verdict.Disk.Text)
+	}
+	if err == nil && needsData && healing != nil {
+		err = healing.Filled()
 	}
 	lacksQuorum := needsQuorum && reach.minority()
 	switch known := refusal == nil || !a.required.Load(); {
@@ -56,15 +65,15 @@ func (a *api) readyz(w http.ResponseWriter, r *http.Request, _ web.Query) *web.P
 	return writeText(w, text)
 }
 
-// quorumAsked reads the parameter quorum. Health checks may have any other parameters.
-func quorumAsked(r *http.Request) (bool, *web.Problem) {
-	switch values := r.URL.Query()["quorum"]; len(values) {
+// probeFlag reads a boolean parameter of a health check. Health checks may have any other parameters.
+func probeFlag(r *http.Request, name string, def bool) (bool, *web.Problem) {
+	switch values := r.URL.Query()[name]; len(values) {
 	case 0:
-		return false, nil
+		return def, nil
 	case 1:
-		return web.Query{{Name: "quorum", Value: values[0]}}.Boolean("quorum", false)
+		return web.Query{{Name: name, Value: values[0]}}.Boolean(name, def)
 	}
-	return false, web.BadParameter("quorum", "parameter quorum is given twice")
+	return false, web.BadParameter(name, "parameter "+name+" is given twice")
 }
 
 func writeText(w http.ResponseWriter, text string) *web.Problem {

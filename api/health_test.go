@@ -1,8 +1,11 @@
 package api
 
 import (
+	"errors"
 	"strings"
 	"testing"
+
+	"github.com/dunlindb/dunlin/api/apitest"
 )
 
 func TestHealthAndMetrics(t *testing.T) {
@@ -35,4 +38,30 @@ func TestHealthAndMetrics(t *testing.T) {
 			t.Errorf("metrics lack %s", want)
 		}
 	}
+}
+
+func TestReadyzWaitsForTheJoin(t *testing.T) {
+	w := newWorld(t, Options{})
+	healing := &apitest.SelfHealing{Unfilled: errors.New("the join waits for n3")}
+	w.handler.api.deps.SelfHealing = healing
+	w.want(200, "GET", "/readyz", "")
+	w.want(503, "GET", "/readyz?filled=true", "")
+	w.want(400, "GET", "/readyz?filled=soon", "")
+
+	healing.Setting = true
+	if p := problemOf(t, w.want(503, "GET", "/readyz", "")); !strings.Contains(p.Detail, "waits for n3") {
+		t.Errorf("the reason is %q", p.Detail)
+	}
+	w.want(200, "GET", "/readyz?filled=false", "")
+	w.put("/kv/b/k", "v")
+
+	w.handler.api.required.Store(true)
+	if body := w.want(503, "GET", "/readyz", "").Body.String(); strings.Contains(body, "n3") {
+		t.Errorf("a stranger reads %s", body)
+	}
+	healing.Unfilled = nil
+	w.want(200, "GET", "/readyz", "")
+
+	w.handler.api.deps.SelfHealing = nil
+	w.want(200, "GET", "/readyz?filled=true", "")
 }

@@ -32,7 +32,7 @@ func (p *probe) pending() bool {
 
 // askHealth sends a probe. Any answer below 500 is good, because a proxy may hide the path.
 func (c *Client) askHealth(ctx context.Context, e *endpoint) health {
-	req, err := c.newRequest(ctx, http.MethodGet, e.base+"/readyz?quorum=true", nil, nil)
+	req, err := c.newRequest(ctx, http.MethodGet, e.base+"/readyz?quorum=true&filled=false", nil, nil)
 	if err != nil {
 		return silent
 	}

@@ -22,6 +22,7 @@ paths:
       description: It needs no credentials. Where they are required, only users get the reasons.
       parameters:
         - {name: quorum, in: query, description: 'If true, answer 503 unless this node reaches more than half of the members of its region.', schema: {type: boolean, default: false}}
+        - {name: filled, in: query, description: 'If true, answer 503 until the join of this node has ended. The default is true at a node with `--heal-after`.', schema: {type: boolean}}
         - {name: verbose, in: query, description: 'If present, add a `warning:` line if the node is open to all.', schema: {type: boolean}}
       responses:
         '200':

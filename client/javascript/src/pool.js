@@ -217,7 +217,7 @@ export class Pool {
    */
   async ask(node, signal) {
     const scope = new Scope(this.closed, signal).limitAwake(PROBE_LIMIT, 'no answer to the probe');
-    const send = () => this.transport.send({ base: node.url, target: '/readyz?quorum=true', method: 'GET', scope });
+    const send = () => this.transport.send({ base: node.url, target: '/readyz?quorum=true&filled=false', method: 'GET', scope });
     try {
       const { status } = await send().catch((error) => (error instanceof Broken && error.stale ? send() : Promise.reject(error)));
       return status < 500 ? GOOD : WEAK; // a proxy may hide the path

@@ -91,7 +91,7 @@ class Node:
             return due - now
 
         try:
-            answer = await io.watch(self.connections.send("GET", "/readyz?quorum=true", {}, b"", progress), check)
+            answer = await io.watch(self.connections.send("GET", "/readyz?quorum=true&filled=false", {}, b"", progress), check)
             health = Health.GOOD if answer.status < 500 else Health.WEAK  # a proxy may hide the path
         except Unavailable:
             if progress.starved:
