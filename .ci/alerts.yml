@@ -166,3 +166,51 @@ tests:
       - {series: 'dunlin_cluster_last_backup_timestamp_seconds{instance="n1"}', values: 0x2400}
     alert_rule_test:
       - {alertname: DunlinBackupOld, eval_time: 38h, exp_alerts: []}
+
+  - name: the cluster heals after ten minutes; n2 has not heard of it
+    interval: 1m
+    input_series:
+      - {series: 'dunlin_cluster_last_healing_timestamp_seconds{instance="n1"}', values: 0x9 600x80}
+      - {series: 'dunlin_cluster_last_healing_timestamp_seconds{instance="n2"}', values: 0x90}
+    alert_rule_test:
+      - {alertname: DunlinHealed, eval_time: 5m, exp_alerts: []}
+      - {alertname: DunlinHealed, eval_time: 71m, exp_alerts: []}
+      - alertname: DunlinHealed
+        eval_time: 69m
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations:
+              summary: The cluster has given up a dead member
+              action: Read in dunlin status which member it was. If no spare took its place, add a node.
+
+  - name: a guard holds briefly, and then for long
+    interval: 1m
+    input_series:
+      - {series: 'dunlin_cluster_healing_held{instance="n1"}', values: 1x10 0x10 1x30}
+      - {series: 'dunlin_cluster_healing_held{instance="n2"}', values: 0x50}
+    alert_rule_test:
+      - {alertname: DunlinHealingHeld, eval_time: 10m, exp_alerts: []}
+      - {alertname: DunlinHealingHeld, eval_time: 30m, exp_alerts: []}
+      - alertname: DunlinHealingHeld
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations:
+              summary: A member is down, and the cluster does not restore its copies
+              action: Read the reason in dunlin status. Start the member, remove the obstacle, or run dunlin replace.
+
+  - name: a pause is forgotten, while n2 restarts
+    interval: 1m
+    input_series:
+      - {series: 'dunlin_cluster_healing_paused{instance="n1"}', values: 1x1560 0x60}
+      - {series: 'dunlin_cluster_healing_paused{instance="n2"}', values: 1x600 _x30 1x900 0x90}
+    alert_rule_test:
+      - {alertname: DunlinHealingPaused, eval_time: 23h, exp_alerts: []}
+      - {alertname: DunlinHealingPaused, eval_time: 27h, exp_alerts: []}
+      - alertname: DunlinHealingPaused
+        eval_time: 25h
+        exp_alerts:
+          - exp_labels: {severity: ticket}
+            exp_annotations:
+              summary: Healing has been paused for a day
+              action: If the maintenance is over, run dunlin healing resume.

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-
-	"github.com/dunlindb/dunlin/api/apitest"
 )
 
 func TestHealthAndMetrics(t *testing.T) {
@@ -42,8 +40,8 @@ func TestHealthAndMetrics(t *testing.T) {
 
 func TestReadyzWaitsForTheJoin(t *testing.T) {
 	w := newWorld(t, Options{})
-	healing := &apitest.SelfHealing{Unfilled: errors.New("the join waits for n3")}
-	w.handler.api.deps.SelfHealing = healing
+	healing := &w.selfHealing
+	healing.Unfilled = errors.New("the join waits for n3")
 	w.want(200, "GET", "/readyz", "")
 	w.want(503, "GET", "/readyz?filled=true", "")
 	w.want(400, "GET", "/readyz?filled=soon", "")

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/dunlindb/dunlin/api/apitest"
+	"github.com/dunlindb/dunlin/client"
 	"github.com/dunlindb/dunlin/coordinator"
 	"github.com/dunlindb/dunlin/internal/kv"
 	"github.com/dunlindb/dunlin/internal/model/quorum"
@@ -148,6 +149,8 @@ type world struct {
 	clock   time.Time // what Now says
 	handler *Handler
 	log     fakeLog
+
+	selfHealing apitest.SelfHealing
 }
 
 func newWorld(t testing.TB, opt Options) *world {
@@ -155,10 +158,12 @@ func newWorld(t testing.TB, opt Options) *world {
 	w := &world{t: t, kv: &replicaKV{records: map[[2]string]vclock.Record{}}, clock: time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)}
 	w.kv.now = func() time.Time { return w.clock }
 	w.Node = apitest.NewNode(t, w.kv.now)
+	w.selfHealing.Shown = &client.HealStatus{State: client.HealOff}
 	var err error
 	keys := kv.New(w.kv, kv.Options{Now: w.kv.now, Groups: w.kv, MayGroup: func() bool { return !w.kv.older }})
 	w.handler, err = New(Deps{
 		SurveyWithLinks: func() survey.Result { return survey.Result{Self: apitest.Self, Epochs: w.Cluster.Epochs()} },
+		SelfHealing:     &w.selfHealing,
 
 		Feed: w.newFeed(keys),
 		KV:   keys, Buckets: w.Buckets, Access: w.Access, Backups: w.Backups, Cluster: w.Cluster, Self: apitest.Self, Name: "n1", Build: version.Info{Version: "1.2.3", Commit: "0123456789ab"},

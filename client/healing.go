@@ -1,6 +1,13 @@
 package client
 
-import "time"
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+)
 
 // The states of HealStatus. Later releases may add states.
 const (
@@ -36,4 +43,35 @@ type Healed struct {
 	Time   time.Time `json:"time"`
 	Member string    `json:"member"`          // that was given up
 	Spare  string    `json:"spare,omitempty"` // empty: the other members took its partitions
+}
+
+// Healing returns what the cluster does about a dead member. If the node is of release 0.5 or older, the error wraps ErrNotFound.
+func (c *Client) Healing(ctx context.Context) (HealStatus, error) {
+	return c.askHealing(ctx, http.MethodGet, "/cluster/healing", nil)
+}
+
+// PauseHealing pauses healing in the whole cluster for the time d, or until ResumeHealing if d is 0. The pause replaces an earlier one.
+// After an error, the pause may or may not hold.
+func (c *Client) PauseHealing(ctx context.Context, d time.Duration) (HealStatus, error) {
+	q := url.Values{}
+	if d != 0 {
+		q.Set("for", d.String())
+	}
+	return c.askHealing(ctx, http.MethodPost, "/cluster/healing/pause", q)
+}
+
+// ResumeHealing ends the pause, if there is one.
+func (c *Client) ResumeHealing(ctx context.Context) (HealStatus, error) {
+	return c.askHealing(ctx, http.MethodPost, "/cluster/healing/resume", nil)
+}
+
+func (c *Client) askHealing(ctx context.Context, method, path string, q url.Values) (status HealStatus, err error) {
+	a, err := c.do(ctx, &request{method: method, path: path, query: q, repeat: true})
+	if err != nil {
+		return status, err
+	}
+	if err := json.Unmarshal(a.body, &status); err != nil {
+		return status, fmt.Errorf("client: %s: %w", path, err)
+	}
+	return status, nil
 }

@@ -100,6 +100,8 @@ type Deps struct {
 	Survey     func(context.Context) survey.Result
 	Measured   func() staleness.Report // what this node has measured of its reads and writes
 
+	// SelfHealing may be nil. Its routes then answer 503.
+	SelfHealing SelfHealing
 	// SurveyWithLinks is the survey for MayStop.
 	SurveyWithLinks func() survey.Result
 	// Epochs is Cluster.Epochs, but keeps returning the last ones after the node has left.

@@ -62,6 +62,7 @@ type overviewJSON struct {
 
 	Replication *survey.Replication `json:"replication,omitempty"` // absent if this node is not ready
 	LastBackup  time.Time           `json:"last_backup,omitzero"`  // when it began
+	Healing     *client.HealStatus  `json:"healing,omitempty"`
 }
 
 func (a *API) serveReport(context.Context, ring.NodeID, []byte) ([]byte, error) {
@@ -93,6 +94,7 @@ func (a *API) askAll() overviewJSON {
 	asking.Wait()
 	doc.Region, doc.Regions = a.regions(doc.Members)
 	doc.Replication, doc.LastBackup = surveyed.Replication, a.deps.Backups.Begun()
+	doc.Healing = a.healStatus(surveyed)
 	for i, m := range members {
 		found := surveyed.Members[m.ID]
 		doc.Members[i].Contents, doc.Members[i].RoundTrip = found.Contents, float64(found.RoundTrip.Microseconds())/1000

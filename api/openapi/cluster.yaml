@@ -263,6 +263,7 @@ components:
         region: *region
         regions: {type: array, items: {$ref: '#/components/schemas/Region'}, description: The asking node's region comes first.}
         replication: {$ref: '#/components/schemas/Replication'}
+        healing: {$ref: '#/components/schemas/HealStatus'}
         last_backup: {type: string, format: date-time, description: When the last complete backup began}
         clock: &time {type: string, format: date-time}
         cluster_time: {type: string, format: date-time, description: The time that the node uses if its clock is contradicted}
@@ -370,7 +371,7 @@ components:
       required: [time, kind, text, count]
       properties:
         time: *time
-        kind: {type: string, description: 'started, down, up, change, repair, hints, quota, backup, recovered, warning or error. Later releases may add kinds'}
+        kind: {type: string, description: 'started, down, up, change, healing, repair, hints, quota, backup, recovered, warning or error. Later releases may add kinds'}
         member: {type: string, description: The name of the member that the event concerns}
         text: {type: string, description: A sentence for people}
         count: {type: integer, description: How often the event happened. The time is that of the last repetition}

@@ -22,7 +22,9 @@ import (
 var sources embed.FS
 
 // files are the sources in the order in which readers see them.
-var files = []string{"document.yaml", "keys.yaml", "values.yaml", "buckets.yaml", "cluster.yaml", "changes.yaml", "users.yaml", "node.yaml"}
+var files = []string{
+	"document.yaml", "keys.yaml", "values.yaml", "buckets.yaml", "cluster.yaml", "changes.yaml", "healing.yaml", "users.yaml", "node.yaml",
+}
 
 // Serve answers with the document. Its server is the path at which the client reaches this node.
 func Serve(w http.ResponseWriter, r *http.Request) *web.Problem {

@@ -39,7 +39,8 @@ type watcher struct {
 	cluster *client.Client
 	peers   map[string]*client.Client // by base URL
 	last    clusterStatus
-	printed map[string]told // by what a line is about: what was printed of it last
+	printed map[string]told    // by what a line is about: what was printed of it last
+	healing *client.HealStatus // as printed last
 }
 
 // watch shows the status until ctx ends. Only the first look may fail.
@@ -212,6 +213,10 @@ func clip(line string, columns int) string {
 
 // lines prints what has changed since it was printed last.
 func (w *watcher) lines(st clusterStatus) error {
+	if onlyTicked(w.healing, st.Healing) {
+		st.Healing = w.healing
+	}
+	w.healing = st.Healing
 	all := append(st.news(), st.moving()...)
 	about := map[string]bool{}
 	for _, x := range all {
@@ -258,7 +263,8 @@ func (st clusterStatus) news() []told {
 	}
 	alive, members := st.count()
 	out := []told{{"members", fmt.Sprintf("%d of %d alive: %s", alive, members, strings.Join(states, ", ")), ""}}
-	return slices.Concat(out, dead, st.replication(), st.notReady(), st.wrongClocks(), st.laggingRegions(), st.lastBackup())
+	return slices.Concat(out, dead, st.replication(), st.healing(),
+		st.notReady(), st.wrongClocks(), st.laggingRegions(), st.lastBackup())
 }
 
 // moving are lines about the change of members that is under way and what each member does for it.

@@ -4,6 +4,7 @@ import { every, setToken, token } from './api.js';
 import { nodeName } from './chart.js';
 import { cluster, consoleOf, follow, poll, stale } from './cluster.js';
 import { badge, command, h, put, refresh } from './dom.js';
+import { healingBanner } from './healing.js';
 import { labPage } from './lab/index.js';
 import { bucketsPage } from './pages/buckets.js';
 import { changesPage } from './pages/changes.js';
@@ -69,6 +70,7 @@ function drawFrame() {
   document.body.classList.toggle('stale', stale() && cluster.status !== 401);
   part('verdict').className = `verdict ${tone}`;
   refresh(part('verdict'), h('h1', {}, sentence), h('div', { class: 'help' }, advice && h('p', {}, advice), line && command(line), links));
+  refresh(part('healing'), healingBanner());
   const open = cluster.members.some((m) => m.name === cluster.node && m.access === 'open');
   refresh(part('who'),
     open && h('span', { title: 'Anyone who reaches this node may change everything.' }, badge('plain', 'no login required')),

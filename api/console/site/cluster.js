@@ -63,6 +63,8 @@ export const cluster = {
   whole: true,
   /** @type {import('./pages/data.js').Replication | undefined} */
   replication: undefined,
+  /** @type {import('./healing.js').Healing | undefined} */
+  healing: undefined,
   /** @type {string | undefined} When the last complete backup began. */
   lastBackup: undefined,
   /** @type {Member[]} */
@@ -100,6 +102,7 @@ function failed(answer) {
   cluster.status = ofNode ? answer.status : 0;
   cluster.refusal = ofNode ? reason(answer) : '';
   cluster.replication = undefined;
+  cluster.healing = undefined;
   const own = cluster.members.find((m) => m.name === cluster.node);
   if (own) Object.assign(own, { ready: null, vitals: undefined, silent_since: new Date(cluster.heard).toISOString() });
 }
@@ -113,9 +116,9 @@ export async function poll() {
     answer = await ask('cluster/members');
   }
   if (answer.ok && answer.json?.members) {
-    const { members, replication, last_backup: lastBackup, region = '', regions = [], epoch } = answer.json;
+    const { members, replication, healing, last_backup: lastBackup, region = '', regions = [], epoch } = answer.json;
     Object.assign(cluster, { status: 200, heard: Date.now(), node: answer.headers.get('Dunlin-Node') });
-    Object.assign(cluster, { members, replication, lastBackup, region, regions });
+    Object.assign(cluster, { members, replication, healing, lastBackup, region, regions });
     if (cluster.whole && epoch && cluster.ring?.epoch !== epoch) {
       const ring = await ask('cluster/ring');
       cluster.ring = ring.ok ? ring.json : null;

@@ -13,10 +13,10 @@ const SHOWN = 50;
 const SAME_WITHIN = 30 * 1000; // nodes notice one event at different times, and their clocks differ
 
 /** The kinds of events that all members see. */
-const SHARED = ['down', 'up', 'change', 'quota'];
+const SHARED = ['down', 'up', 'change', 'healing', 'quota'];
 
 /** @type {Record<string, import('./dom.js').Tone>} The other kinds are plain. */
-const TONES = { down: 'bad', error: 'bad', warning: 'warn', quota: 'warn', up: 'good', recovered: 'good', backup: 'good' };
+const TONES = { down: 'bad', error: 'bad', warning: 'warn', quota: 'warn', healing: 'warn', up: 'good', recovered: 'good', backup: 'good' };
 
 /** @type {Map<string, NodeEvent[]>} The events of a node stay while the node is silent. */
 const known = new Map();

@@ -190,6 +190,9 @@ func useUsers(c checker) {
 }
 
 func inspect(c checker, nodes *cluster) {
+	c.want(200, "POST /cluster/healing/pause?for=2h", "")
+	c.want(200, "GET /cluster/healing", "")
+	c.want(200, "POST /cluster/healing/resume", "")
 	c.want(204, "POST /cluster/backup?age=90s", "")
 	c.await("/cluster/overview", `"last_backup"`)
 	c.want(202, "POST /cluster/repair?node=n2&partition=1", "")

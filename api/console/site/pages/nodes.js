@@ -6,6 +6,7 @@ import { cluster, follow, owners, regional, silent, stale } from '../cluster.js'
 import { card, command, h, put, refresh, table, tile } from '../dom.js';
 import { eventList, loadEvents } from '../events.js';
 import { ago, bytes, clock, duration, number } from '../format.js';
+import { healingCard } from '../healing.js';
 import { charts, hasHistory, loadHistories } from '../history.js';
 import { nodeLink, stateBadge } from '../member.js';
 import { regionTable } from '../regions.js';
@@ -68,7 +69,7 @@ export async function nodesPage(main, _query, signal) {
   const charted = () => owners().filter((m, i) => picked.get(m.name) ?? i < CHARTED);
   const [ring, members, figures] = [h('div', { class: 'centre' }), h('div', { class: 'members' }), h('div', { class: 'tiles' })];
   const [legend, history, events] = [h('span', { class: 'legend' }), h('div', { class: 'charts' }), h('div', { class: 'events', tabindex: 0 })];
-  const regions = h('div', { id: 'regions' });
+  const [regions, healed] = [h('div', { id: 'regions' }), h('div', { id: 'healed' })];
   const load = async () => {
     await Promise.all([loadHistories(charted(), signal), loadEvents(charted(), signal)]);
     refresh(legend, charted().filter(hasHistory).map((m) => nodeName(m.name)));
@@ -87,13 +88,15 @@ export async function nodesPage(main, _query, signal) {
       regions),
     h('div', { class: 'pillar' }, cluster.whole && figures,
       card('Members', cluster.whole ? 'Requests for keys in the last ten seconds. A name leads to the node’s page.' : 'Your token may not read the members’ reports.',
-        members, command(curl(cluster.whole ? 'cluster/overview' : 'cluster/members'))))),
+        members, command(curl(cluster.whole ? 'cluster/overview' : 'cluster/members'))),
+      healed)),
   cluster.whole && [
     card('The last hour', legend, history, ofNode('cluster/history')),
     h('div', { class: 'split' }, dataCard(signal),
       card('Last events', 'What the ticked members have seen since their start.', events, ofNode('cluster/events')))]);
   follow(() => {
     refresh(ring, drawRing());
+    refresh(healed, healingCard());
     refresh(figures, tiles());
     refresh(regions, cluster.regions.length > 0
       && card('Regions', `A region holds every write of ${cluster.region} that is older than its lag. Up to 30 s is normal.`, regionTable()));
