@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -23,7 +24,7 @@ const (
 
 const (
 	recordVersion = 1
-	untilResumed  = -1
+	untilResumed  = math.MaxInt64
 )
 
 type record struct {
@@ -105,7 +106,7 @@ func (k *Keeper) setPause(ctx context.Context, until int64) error {
 // pause reports whether healing is paused, and the end of a pause that has one.
 func (k *Keeper) pause() (paused bool, until time.Time) {
 	r := k.records.All()[pauseRecord]
-	if r.until > k.Now().UnixMilli() {
+	if r.until != untilResumed && r.until > k.Now().UnixMilli() {
 		return true, time.UnixMilli(r.until).UTC()
 	}
 	return r.until == untilResumed, time.Time{}

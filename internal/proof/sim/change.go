@@ -39,6 +39,7 @@ var changes = []fault{
 	{"unmounted", (*strike).unmounted},
 	{"snapshot", (*strike).snapshot},
 	{"refound", (*strike).refound},
+	{"outage", (*strike).outage},
 }
 
 // See firstFaults.

@@ -75,6 +75,8 @@ type member struct {
 
 	seedless bool // it is started without seeds
 	shielded bool // it is started out of the clients' reach
+
+	healAfter time.Duration // that it is started with
 }
 
 // use is what a machine is for.
@@ -89,7 +91,7 @@ const (
 func newMember(w *world, no int) *member {
 	m := &member{
 		w: w, no: no, name: fmt.Sprintf("n%d", no), rnd: rand.New(rand.NewPCG(w.plan.Seed, uint64(100+no))),
-		slow: w.plan.Fsync, free: diskFree, weight: 1,
+		slow: w.plan.Fsync, free: diskFree, weight: 1, healAfter: w.plan.HealAfter,
 	}
 	if w.plan.Zones > 1 {
 		m.zone = fmt.Sprintf("z%d", m.no%w.plan.Zones)
@@ -186,7 +188,7 @@ func (m *member) settings() config.Config {
 	c.Name, c.Cluster, c.Data = m.name, "sim", "memory"
 	c.HTTP, c.RPC, c.Gossip = ":"+strconv.Itoa(portHTTP), ":"+strconv.Itoa(portRPC), ":"+strconv.Itoa(portGossip)
 	c.Partitions, c.Advertise = m.w.plan.Parts, m.ip.String()
-	c.Weight, c.Zone, c.Region, c.Replace = m.weight, m.zone, m.region, m.adopt
+	c.Weight, c.Zone, c.Region, c.Replace, c.HealAfter = m.weight, m.zone, m.region, m.adopt, m.healAfter
 	if !m.w.plan.compresses(m.no) {
 		c.Compression = config.CompressionOff
 	}

@@ -79,6 +79,9 @@ func (w *world) prepares(e *ring.Epochs) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.noteBreaks(e)
+	for _, id := range e.Newest().Layout().Removed {
+		w.removed[id] = true
+	}
 	for _, r := range e.Rings() {
 		if n := len(r.Layout().Lineages); n > w.lineages {
 			w.lineages = n
@@ -185,6 +188,8 @@ func (w *world) operate() {
 			w.breach(m.crash(false))
 			w.noteLostDisk(m)
 			m.clear()
+		case w.wasGivenUp(text):
+			w.scrap(m)
 		case strings.Contains(text, "was removed from the cluster"):
 			w.breach(fmt.Errorf("%s runs, and was removed: %s", m.name, text))
 		}

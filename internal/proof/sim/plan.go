@@ -58,6 +58,8 @@ type Plan struct {
 	Uncorrected bool
 	// Regions has the region of each machine, founders first; empty: there are no regions.
 	Regions []string
+	// HealAfter is the setting of all nodes.
+	HealAfter time.Duration
 }
 
 // changing reports whether members come and go.
@@ -87,6 +89,9 @@ func (p Plan) String() string {
 	}
 	if len(p.Regions) > 0 {
 		text += fmt.Sprintf(", regions %v", p.Regions)
+	}
+	if p.HealAfter > 0 {
+		text += fmt.Sprintf(", heal after %v", p.HealAfter)
 	}
 	if p.FollowPause > 0 {
 		text += fmt.Sprintf(", followers pause %v", p.FollowPause)

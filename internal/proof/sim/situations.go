@@ -34,6 +34,7 @@ var situations = []situation{
 	{"corrections", 30, 9420, (*Plan).drawCorrections},
 	{"calls", 5, 9650, (*Plan).drawCalls},
 	{"haste", 5, 9703, (*Plan).drawHaste},
+	{"healing", 8, 9807, (*Plan).drawHealing},
 	{"followers", 30, 3379, (*Plan).drawFollowers},
 }
 

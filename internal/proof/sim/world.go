@@ -19,6 +19,7 @@ import (
 
 	"github.com/dunlindb/dunlin/internal/proof/checker"
 	"github.com/dunlindb/dunlin/internal/proof/workload"
+	"github.com/dunlindb/dunlin/ring"
 )
 
 const (
@@ -60,6 +61,7 @@ type world struct {
 	lineages int               // the most that a layout had: one for each removal without a vote
 	won      map[uint64]string // by epoch: the change that was told that it is that epoch
 	shared   sharedEpochs
+	removed  map[ring.NodeID]bool      // by any layout
 	breaks   map[string]*checker.Break // by What, in the world's time
 
 	newcomers atomic.Int32 // strikes of that name
@@ -69,7 +71,7 @@ func newWorld(p Plan, log *slog.Logger) *world {
 	w := &world{
 		plan: p, log: log, begin: time.Now(), fabric: newFabric(p.Seed),
 		cuts: map[link]int{}, streams: map[link]int{}, counts: map[string]int{}, won: map[uint64]string{}, shared: newSharedEpochs(), back: map[uint64]*table{},
-		synced: map[string]time.Duration{}, breaks: map[string]*checker.Break{},
+		synced: map[string]time.Duration{}, breaks: map[string]*checker.Break{}, removed: map[ring.NodeID]bool{},
 	}
 	w.history = &checker.History{Title: p.String(), Options: checker.Options{N: 3, Wiped: p.changing()}}
 	if p.LWW {
