@@ -8,7 +8,10 @@ import (
 
 // Filled implements admin.SelfHealing.
 func (k *Keeper) Filled() error {
-	if e := k.Cluster.Epochs(); k.filled.Load() || e != nil && e.Base().Epoch() == 1 && k.inOldestEpoch() { // a founder is never filled
+	if e := k.Cluster.Epochs(); e != nil && e.Base().Epoch() == 1 && k.inOldestEpoch() { // a founder
+		k.filled.Store(true)
+	}
+	if k.filled.Load() {
 		return nil
 	}
 	text := "this node's join has not ended"
@@ -30,18 +33,16 @@ func (k *Keeper) inOldestEpoch() bool {
 // checkFilled notes when the join has ended on all members that answer. A member that still writes to the older epoch could not do
 // without the next machine that an autoscaler takes away.
 func (k *Keeper) checkFilled(ctx context.Context) {
-	if k.filled.Load() || !k.inOldestEpoch() {
+	if !k.inOldestEpoch() || k.Filled() == nil {
 		return
 	}
-	if k.Filled() != nil {
-		found := k.survey(ctx)
-		if found.Epochs == nil {
+	found := k.survey(ctx)
+	if found.Epochs == nil {
+		return
+	}
+	for _, m := range found.Members {
+		if m.Changing && !found.Epochs.Changing() {
 			return
-		}
-		for _, m := range found.Members {
-			if m.Changing && !found.Epochs.Changing() {
-				return
-			}
 		}
 	}
 	k.filled.Store(true)

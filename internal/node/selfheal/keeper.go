@@ -192,14 +192,14 @@ func (k *Keeper) heal(ctx context.Context) {
 	switch v := giveup.Decide(found); {
 	case v.Due():
 		if err := k.propose(ctx, found.Epochs, v); err != nil && ctx.Err() == nil {
-			k.warn("vote", err.Error())
+			k.logHold("vote", err.Error())
 		}
 	case v.Hold != nil && v.Hold.Guard != giveup.Uncompared: // every healing waits briefly for the comparisons
-		k.warn(string(v.Hold.Guard), v.Hold.Reason)
+		k.logHold(string(v.Hold.Guard), v.Hold.Reason)
 	}
 }
 
-func (k *Keeper) warn(cause, reason string) {
+func (k *Keeper) logHold(cause, reason string) {
 	if cause != k.reported {
 		k.reported = cause
 		k.Log.Warn("the copies of a dead member are not restored; start the member, or see dunlin status", "op", "heal", "err", reason)

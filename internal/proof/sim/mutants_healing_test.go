@@ -76,7 +76,7 @@ var healingRules = proofs{
 		"m.Since.After(since) && (m.ID == k.Self.ID || !PLANTED)",
 	}, "internal/proof/sim TestAMemberThatReturnsInTimeStays"}, {mutant{
 		"healing-early-probe", "a new node is ready before it is filled",
-		"internal/node/selfheal/filled.go", "; k.filled.Load()",
-		"; k.filled.Load() || PLANTED",
+		"internal/node/selfheal/filled.go", "if k.filled.Load()",
+		"if k.filled.Load() || PLANTED",
 	}, "internal/proof/sim TestMachinesAreCattle"},
 }
