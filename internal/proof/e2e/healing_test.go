@@ -42,7 +42,7 @@ func TestAnAutoscalerReplacesAllMachines(t *testing.T) {
 			}
 			f.start(f.nodes[:n]...)
 			f.ready(f.nodes[:n]...)
-			expect(t, 200, "PUT", f.nodes[0].url("/buckets/locks?timeout=9s"), `{"consistency":"strong"}`)
+			expect(t, 202, "PUT", f.nodes[0].url("/buckets/locks"), `{"consistency":"strong"}`)
 			written := map[string]string{}
 			write := func(via *process, keys, size int) {
 				for range keys {
