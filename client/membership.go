@@ -28,6 +28,8 @@ type Change struct {
 	N      int
 	// Region is the one that add-region or drop-region is about, or that of the node in a plan of a join.
 	Region string
+	// With, of replace, is the name of the new node; empty: the name of the member. Nodes of release 0.5 and older refuse another name.
+	With string
 }
 
 // Plan is what a change would do. That of a bucket's n is about the bucket's partitions alone.
@@ -90,6 +92,9 @@ func (c Change) query() url.Values {
 	}
 	if c.Zone != nil {
 		q.Set("zone", *c.Zone)
+	}
+	if c.With != "" && c.With != c.Node {
+		q.Set("with", c.With)
 	}
 	if c.Force {
 		q.Set("force", "true")

@@ -67,7 +67,7 @@ type Transfers struct {
 
 // changeOf reads a change's parameters.
 func changeOf(action, node string, q web.Query) (MemberChange, *web.Problem) {
-	c := MemberChange{Action: action, Node: node}
+	c := MemberChange{Action: action, Node: node, With: q.Value("with")}
 	var p *web.Problem
 	if c.Weight, p = q.Number("weight", 0, 1, ring.MaxWeight); p != nil {
 		return c, p
@@ -89,6 +89,8 @@ func planned(q web.Query) (MemberChange, *web.Problem) {
 	switch {
 	case !slices.Contains(planActions, action):
 		return MemberChange{}, web.BadParameter("action", "action="+web.Shorten(action)+"; use join, leave, remove, replace, update, cancel, bucket, add-region or drop-region")
+	case q.Value("with") != "" && action != "replace":
+		return MemberChange{}, notFor(action, q, "with")
 	case action == "add-region" || action == "drop-region":
 		return plannedRegion(action, q)
 	case q.Value("region") != "" && action != "join":

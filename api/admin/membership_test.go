@@ -43,6 +43,8 @@ func TestMembershipRoutes(t *testing.T) {
 		"/cluster/plan?action=bucket&bucket=b&weight=2":    400,
 		"/cluster/plan?action=bucket&bucket=b&node=other":  400,
 		"/cluster/plan?action=leave&node=other&n=5":        400,
+		"/cluster/plan?action=replace&node=other&with=new": 200,
+		"/cluster/plan?action=remove&node=other&with=new":  400,
 		"/cluster/transfers?x=1":                           400,
 	} {
 		w.want(status, "GET", path, "")

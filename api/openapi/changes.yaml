@@ -10,6 +10,7 @@ paths:
           required: true
           schema: {type: string, enum: [join, leave, remove, replace, update, cancel, bucket, add-region, drop-region]}
         - {name: node, in: query, description: 'A name or an id. For remove, several may be separated by commas.', schema: {type: string}}
+        - &with {name: with, in: query, description: 'For replace: the name of the new node. The default is the name of the member.', schema: {type: string}}
         - &force {name: force, in: query, description: 'For remove: a majority is lost for good, and the rest go on alone.', schema: {type: boolean, default: false}}
         - {name: bucket, in: query, description: For the action bucket, schema: {type: string}}
         - {name: n, in: query, description: The bucket's new n. The default is the cluster's., schema: {type: integer, minimum: 1, maximum: 15}}
@@ -87,8 +88,8 @@ paths:
     post:
       operationId: replaceNode
       tags: [changes]
-      summary: Let a new node of the same name take a member's place
-      parameters: [*node, *timeout, *atRisk]
+      summary: Let a new node take a member's place
+      parameters: [*node, *timeout, *atRisk, *with]
       responses: *decided
 
   /cluster/update/{node}:

@@ -72,6 +72,10 @@ func adviceForProblem(p *client.Problem) string {
 	if p.Status == http.StatusBadRequest && strings.Contains(p.Detail, "HTTP request to an HTTPS server") {
 		return "use https:// in --url (DUNLIN_URL)"
 	}
+	if p.Parameter == "with" && strings.HasPrefix(p.Detail, "unknown parameter") {
+		return p.Node + " runs an older program, which knows no --with: name an upgraded node with --url (DUNLIN_URL), " +
+			"or run dunlin remove, after which the new node joins by itself"
+	}
 	if p.Status != http.StatusUnauthorized || !hasCause(p, client.CauseNoCredentials) {
 		return ""
 	}

@@ -36,7 +36,8 @@ type removeCmd struct {
 
 type replaceCmd struct {
 	changeFlags `embed:""`
-	Node        string `arg:"" help:"Name of the member whose disk is lost, and of the new node that takes its place."`
+	Node        string `arg:"" help:"Name of the member whose disk is lost."`
+	With        string `placeholder:"NAME" help:"Name of the new node that takes its place. Default: the name of the member."`
 }
 
 type updateCmd struct {
@@ -54,6 +55,7 @@ type planCmd struct {
 	nodes  `embed:""`
 	Action string  `arg:"" enum:"join,leave,remove,replace,update,cancel,bucket,add-region,drop-region" help:"join, leave, remove, replace, update, cancel, bucket, add-region or drop-region."`
 	Node   string  `arg:"" optional:"" name:"name" help:"Name of the node, bucket or region to change. For remove, separate several names with commas."`
+	With   string  `placeholder:"NAME" help:"For replace: the new node, if it has another name."`
 	Weight int     `placeholder:"NUMBER" help:"For join and update."`
 	Zone   *string `placeholder:"ZONE" help:"For join and update."`
 	Region string  `placeholder:"REGION" help:"For join."`
@@ -73,7 +75,7 @@ func (c *removeCmd) Run(ctx context.Context, s *streams) error {
 
 // Run makes the change.
 func (c *replaceCmd) Run(ctx context.Context, s *streams) error {
-	return c.change(ctx, s, client.Change{Action: "replace", Node: c.Node})
+	return c.change(ctx, s, client.Change{Action: "replace", Node: c.Node, With: c.With})
 }
 
 // Run makes the change.
@@ -94,7 +96,7 @@ func (c *planCmd) Run(ctx context.Context, s *streams) error {
 	if c.Node == "" && c.Action != "cancel" {
 		return fmt.Errorf("plan %s: the name of the node, bucket or region is missing", c.Action)
 	}
-	ch := client.Change{Action: c.Action, Node: c.Node, Weight: c.Weight, Zone: c.Zone, N: c.N, Region: c.Region}
+	ch := client.Change{Action: c.Action, Node: c.Node, With: c.With, Weight: c.Weight, Zone: c.Zone, N: c.N, Region: c.Region}
 	switch c.Action {
 	case "bucket":
 		ch.Node, ch.Bucket = "", c.Node

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,26 +54,30 @@ func (d decidedChange) finish(ctx context.Context, epoch uint64) error {
 	return nil
 }
 
-// awaitHeir waits until a new node with the name of the member old holds its data, and returns the epoch then. Beside another change
+// heirOf returns the name of the node that replaces old.
+func (d decidedChange) heirOf(old client.Member) string { return cmp.Or(d.asked.With, old.Name) }
+
+// awaitHeir waits until the node that replaces the member old holds its data, and returns the epoch then. Beside another change
 // or without a vote, a replacement only removes old, and the new node joins in a later epoch.
 func (d decidedChange) awaitHeir(ctx context.Context, epoch uint64, old client.Member) (uint64, error) {
+	heir, called := d.heirOf(old), cmp.Or(d.asked.With, "the new one")
 	for since, said := time.Now(), false; ; said = true {
 		now, members, err := d.await(ctx, epoch)
 		if err != nil {
 			return 0, err
 		}
-		if slices.ContainsFunc(members, func(m client.Member) bool { return m.Name == old.Name && m.ID != old.ID && m.State == "member" }) {
+		if slices.ContainsFunc(members, func(m client.Member) bool { return m.Name == heir && m.ID != old.ID && m.State == "member" }) {
 			return d.restoreRegion(ctx, now, old, members)
 		}
 		if now != epoch {
 			epoch, since = now, time.Now()
 		}
 		if time.Since(since) > joinPatience {
-			return 0, fmt.Errorf("the old %s is removed, but the new one has not joined: start it, or see in dunlin status why it is not ready; "+
-				"it then joins by itself", old.Name)
+			return 0, fmt.Errorf("the old %s is removed, but %s has not joined: start it, or see in dunlin status why it is not ready; "+
+				"it then joins by itself", old.Name, called)
 		}
 		if !said {
-			fmt.Fprintf(d.err, "the old %s is removed; waiting for the new one to join\n", old.Name)
+			fmt.Fprintf(d.err, "the old %s is removed; waiting for %s to join\n", old.Name, called)
 		}
 		pauseChange(ctx)
 	}
@@ -88,10 +93,12 @@ func (d decidedChange) warnOfRegion() {
 	}
 }
 
-// heldRegionAlone reports whether old held copies, and no member of another name is in its region.
+// heldRegionAlone reports whether old held copies, and no member but old and its heir is in its region.
 func (d decidedChange) heldRegionAlone(old client.Member, members []client.Member) bool {
 	held := slices.ContainsFunc(d.plan.Nodes, func(n client.PlanShare) bool { return n.ID == old.ID && n.Before > 0 })
-	shared := slices.ContainsFunc(members, func(m client.Member) bool { return m.Region == old.Region && m.IsMember() && m.Name != old.Name })
+	shared := slices.ContainsFunc(members, func(m client.Member) bool {
+		return m.Region == old.Region && m.IsMember() && m.Name != old.Name && m.Name != d.heirOf(old)
+	})
 	return old.Region != "" && held && !shared
 }
 
@@ -103,7 +110,7 @@ func (d decidedChange) restoreRegion(ctx context.Context, epoch uint64, old clie
 	}
 	epoch, err := d.cluster.Apply(ctx, client.Change{Action: "add-region", Region: old.Region})
 	if err != nil {
-		return 0, fmt.Errorf("the new %s has joined, but holds no copies; run dunlin region add %s: %w", old.Name, old.Region, plain(err))
+		return 0, fmt.Errorf("the new %s has joined, but holds no copies; run dunlin region add %s: %w", d.heirOf(old), old.Region, plain(err))
 	}
 	epoch, _, err = d.await(ctx, epoch)
 	return epoch, err

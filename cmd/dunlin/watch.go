@@ -237,8 +237,10 @@ func (w *watcher) lines(st clusterStatus) error {
 		if about[a] {
 			continue
 		}
-		if _, err := fmt.Fprintf(w.s.out, "%s %s\n", time.Now().Format(time.TimeOnly), w.printed[a].end); err != nil {
-			return err
+		if end := w.printed[a].end; end != "" {
+			if _, err := fmt.Fprintf(w.s.out, "%s %s\n", time.Now().Format(time.TimeOnly), end); err != nil {
+				return err
+			}
 		}
 		delete(w.printed, a)
 	}
@@ -263,7 +265,7 @@ func (st clusterStatus) news() []told {
 	}
 	alive, members := st.count()
 	out := []told{{"members", fmt.Sprintf("%d of %d alive: %s", alive, members, strings.Join(states, ", ")), ""}}
-	return slices.Concat(out, dead, st.replication(), st.healing(),
+	return slices.Concat(out, dead, st.replication(), st.healing(), st.blockedJoin(),
 		st.notReady(), st.wrongClocks(), st.laggingRegions(), st.lastBackup())
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
@@ -21,7 +22,7 @@ func (c *Cluster) Plan(req epochs.Request) (now, then *ring.Ring, err error) {
 	if req.Force {
 		s = c.decidedState()
 	}
-	next, err := c.planner().Next(req, s.Layouts)
+	next, err := planRequest(c, req, s.Layouts)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -44,7 +45,7 @@ func (c *Cluster) Apply(ctx context.Context, req epochs.Request) (ring.Layout, e
 		return ring.Layout{}, epochs.Refuse("a node joins by itself: start it with a member among its seeds")
 	}
 	plan := func(_ ring.Layout, live []ring.Layout) (ring.Layout, error) {
-		next, err := c.planner().Next(req, live)
+		next, err := planRequest(c, req, live)
 		if err == nil && !req.AtRisk {
 			err = epochs.KeepsStrong(live, next)
 		}
@@ -54,6 +55,32 @@ func (c *Cluster) Apply(ctx context.Context, req epochs.Request) (ring.Layout, e
 		return survivors{c}.giveUp(ctx, req.String(), plan)
 	}
 	return c.Change(ctx, req.String(), plan)
+}
+
+// planRequest returns the layout that a request makes. If a replacement lacks its new node, the error names another node that fits.
+func planRequest(c *Cluster, req epochs.Request, live []ring.Layout) (ring.Layout, error) {
+	next, err := c.planner().Next(req, live)
+	if errors.As(err, new(epochs.NoNewcomer)) {
+		if command := replaceCommand(c, req.Node, live); command != "" {
+			err = fmt.Errorf("%w. Another new node can take the place: run `%s`", err, command)
+		}
+	}
+	return next, err
+}
+
+// replaceCommand returns the command that gives the place of a lost member to a node which waits or joins, or "" if no node fits.
+func replaceCommand(c *Cluster, lost string, live []ring.Layout) string {
+	var names []string
+	for _, m := range c.Members() {
+		if m.State == StateWaiting || m.State == StateJoining {
+			names = append(names, m.Name)
+		}
+	}
+	old, known := epochs.Find(live, lost)
+	if heir := c.planner().SuggestHeir(old, names, live); known && heir != "" {
+		return fmt.Sprintf("dunlin replace %s --with %s", old.Name, heir)
+	}
+	return ""
 }
 
 // planner returns a Planner that sees other nodes as this node does.
@@ -74,7 +101,7 @@ func (c *Cluster) newcomer(name string) (*epochs.Newcomer, error) {
 	if p == nil {
 		return nil, nil
 	}
-	n := &epochs.Newcomer{ID: p.ID, Region: p.meta.Region, Zone: p.Zone, Weight: p.Weight}
+	n := &epochs.Newcomer{ID: p.ID, Region: p.meta.Region, Zone: p.Zone, Weight: p.Weight, WasMember: p.meta.Epoch > 0}
 	if b := c.bodies[p.ID]; b != nil {
 		n.Partitions = b.Partitions
 	}

@@ -202,7 +202,11 @@ func (c *Cluster) names(ids []ring.NodeID) []string {
 		case heir != nil:
 			out[i] += " (does not answer: mount its volume, or confirm the loss with dunlin replace " + out[i] + ")"
 		default:
-			out[i] += " (does not answer: start it, or see dunlin remove)"
+			advice := "see dunlin remove"
+			if command := replaceCommand(c, id.String(), s.Layouts); command != "" {
+				advice = "give it up for good with " + command
+			}
+			out[i] += " (does not answer: start it, or " + advice + ")"
 		}
 	}
 	return out

@@ -15,7 +15,7 @@ const (
 	ActionJoin    Action = "join"    // for plans only: a node joins by asking itself
 	ActionLeave   Action = "leave"   // the member hands over what it holds, and goes
 	ActionRemove  Action = "remove"  // the member is lost for good: no change waits for it, and its id is refused from then on
-	ActionReplace Action = "replace" // a waiting node takes the place of the member whose name it has
+	ActionReplace Action = "replace" // a new node takes the place of a lost member
 	ActionUpdate  Action = "update"  // another weight or zone
 	ActionCancel  Action = "cancel"  // return to the layout before the change that is under way
 	ActionBucket  Action = "bucket"  // another number of replicas of a bucket's keys, or the bucket becomes strong

@@ -1,0 +1,76 @@
+package e2e
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/dunlindb/dunlin/internal/proof/poll"
+	"github.com/dunlindb/dunlin/internal/proof/tier"
+)
+
+// n3 dies, and n4 starts. The operator runs the command that status names. When the command has ended, n4 alone has all keys.
+func TestReplaceWithAnotherName(t *testing.T) {
+	tier.Heavy(t)
+	t.Parallel()
+	for _, c := range []struct {
+		name, sign string // status shows the sign when n4 is in the state to test
+		env        []string
+		restart    bool
+	}{
+		{name: "admitted", sign: "does not answer: start it, or give it up"},
+		{name: "spare", sign: "waits as a spare", env: []string{"DUNLIN_HEAL_AFTER=1h"}},
+		{name: "survivor restarted", sign: "the join of n4 waits for n3", restart: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			const command, keys = "replace n3 --with n4", 50
+			f := newFlock(t, 4)
+			for _, p := range f.nodes {
+				i := slices.IndexFunc(p.env, func(v string) bool { return strings.HasPrefix(v, "DUNLIN_SEEDS=") })
+				p.env[i], _, _ = strings.Cut(p.env[i], ",n4@") // n4 is no founder
+				p.env = append(p.env, c.env...)
+			}
+			n1, n2, n3, n4 := f.nodes[0], f.nodes[1], f.nodes[2], f.nodes[3]
+			f.start(n1, n2, n3)
+			f.ready(n1, n2, n3)
+			for i := range keys {
+				expect(t, 204, "PUT", n1.url(fmt.Sprintf("/kv/b/k%d?w=3", i)), "v")
+			}
+			f.signal(n3, syscall.SIGKILL)
+			if c.restart {
+				f.signal(n2, syscall.SIGKILL)
+				f.start(n2)
+				f.ready(n2)
+			}
+			f.start(n4)
+
+			dunlin := commandsAt(t, n1)
+			poll.Eventually(t, time.Minute, "the command in the status", func() error {
+				out, err := dunlin([]string{"status"})
+				if !strings.Contains(out, "not alive: n3\n") || !strings.Contains(out, c.sign) || !strings.Contains(out, command) {
+					return fmt.Errorf("%s%v", out, err)
+				}
+				return nil
+			})
+			if _, err := dunlin(strings.Fields("replace n3 --yes")); err == nil || !strings.Contains(err.Error(), command) {
+				t.Fatalf("without --with: %v", err)
+			}
+			for _, line := range []string{"plan " + command, command + " --yes"} {
+				if _, err := dunlin(strings.Fields(line)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if _, err := dunlin(strings.Fields(command + " --yes")); err == nil || !strings.Contains(err.Error(), "removed already") {
+				t.Errorf("the second time: %v", err)
+			}
+			f.signal(n1, syscall.SIGKILL)
+			f.signal(n2, syscall.SIGKILL)
+			for i := range keys {
+				expect(t, 200, "GET", n4.url(fmt.Sprintf("/kv/b/k%d?r=1", i)), "")
+			}
+		})
+	}
+}
