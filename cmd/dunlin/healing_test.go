@@ -75,3 +75,12 @@ func TestAWatchLogsTheCountdownOnceAMinute(t *testing.T) {
 		t.Errorf("want lines at 120, 60 and 10:\n%s", &out)
 	}
 }
+
+func TestAWatchLogsAPauseOnce(t *testing.T) {
+	pause := func(text string, until int64) *client.HealStatus {
+		return &client.HealStatus{State: client.HealPaused, Text: text, PausedUntil: time.Unix(until, 0)}
+	}
+	if first := pause("9s", 9); !onlyTicked(first, pause("8s", 9)) || onlyTicked(first, pause("20s", 21)) {
+		t.Error("want a line for a new end of the pause, and none for the passing time")
+	}
+}

@@ -26,10 +26,10 @@ func (st clusterStatus) healing() (out []told) {
 	return out
 }
 
-// onlyTicked reports whether two statuses show the same wait in the same minute. A log of status --watch would otherwise get
-// a line each second.
+// onlyTicked reports whether two statuses show the same pause, or the same wait in the same minute.
+// A log of status --watch would otherwise get a line each second.
 func onlyTicked(a, b *client.HealStatus) bool {
-	if a == nil || b == nil || b.SecondsLeft == 0 {
+	if a == nil || b == nil || b.SecondsLeft == 0 && b.PausedUntil.IsZero() {
 		return false
 	}
 	return a.State == b.State && a.Member == b.Member && a.Spare == b.Spare && a.Guard == b.Guard &&
