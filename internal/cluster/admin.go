@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
 	"github.com/dunlindb/dunlin/ring"
@@ -18,6 +19,7 @@ func (c *Cluster) Plan(req epochs.Request) (now, then *ring.Ring, err error) {
 	if e == nil {
 		return nil, nil, errNoLayout
 	}
+	fetchSettings(context.Background(), c, req.With)
 	s := c.live()
 	if req.Force {
 		s = c.decidedState()
@@ -44,6 +46,7 @@ func (c *Cluster) Apply(ctx context.Context, req epochs.Request) (ring.Layout, e
 	if req.Action == epochs.ActionJoin {
 		return ring.Layout{}, epochs.Refuse("a node joins by itself: start it with a member among its seeds")
 	}
+	fetchSettings(ctx, c, req.With)
 	plan := func(_ ring.Layout, live []ring.Layout) (ring.Layout, error) {
 		next, err := planRequest(c, req, live)
 		if err == nil && !req.AtRisk {
@@ -55,6 +58,32 @@ func (c *Cluster) Apply(ctx context.Context, req epochs.Request) (ring.Layout, e
 		return survivors{c}.giveUp(ctx, req.String(), plan)
 	}
 	return c.Change(ctx, req.String(), plan)
+}
+
+// fetchSettings exchanges states with the waiting node of the given name, unless this node knows its settings. Only the seeds of a new
+// node learn its number of partitions at once. fetchSettings waits for at most joinRetry.
+func fetchSettings(ctx context.Context, c *Cluster, name string) {
+	if name == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, joinRetry)
+	defer cancel()
+	for meet := c.met; ctx.Err() == nil; {
+		addr := ""
+		c.mu.Lock()
+		if p, _ := c.liveNamed(name); p != nil && p.meta.Epoch == 0 && (c.bodies[p.ID] == nil || c.bodies[p.ID].Start != p.meta.Start) {
+			addr = p.GossipAddr
+		}
+		c.mu.Unlock()
+		if addr == "" {
+			return
+		}
+		select {
+		case meet <- addr:
+			meet = nil // one exchange is enough
+		case <-time.After(joinRetry / 50):
+		}
+	}
 }
 
 // planRequest returns the layout that a request makes. If a replacement lacks its new node, the error names another node that fits.

@@ -27,15 +27,8 @@ func TestReplaceWithAnotherName(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			const command, keys = "replace n3 --with n4", 50
-			f := newFlock(t, 4)
-			for _, p := range f.nodes {
-				i := slices.IndexFunc(p.env, func(v string) bool { return strings.HasPrefix(v, "DUNLIN_SEEDS=") })
-				p.env[i], _, _ = strings.Cut(p.env[i], ",n4@") // n4 is no founder
-				p.env = append(p.env, c.env...)
-			}
+			f := threeFoundersAndN4(t, c.env...)
 			n1, n2, n3, n4 := f.nodes[0], f.nodes[1], f.nodes[2], f.nodes[3]
-			f.start(n1, n2, n3)
-			f.ready(n1, n2, n3)
 			for i := range keys {
 				expect(t, 204, "PUT", n1.url(fmt.Sprintf("/kv/b/k%d?w=3", i)), "v")
 			}
@@ -73,4 +66,45 @@ func TestReplaceWithAnotherName(t *testing.T) {
 			}
 		})
 	}
+}
+
+// n4 has other partitions, and its only seed is n2. The operator asks n1, which gossip has not told of that setting.
+func TestReplaceWithChecksThePartitions(t *testing.T) {
+	tier.Heavy(t)
+	t.Parallel()
+	f := threeFoundersAndN4(t)
+	n4, dunlin := f.nodes[3], commandsAt(t, f.nodes[0])
+	shown := func(text string) {
+		poll.Eventually(t, time.Minute, text, func() error {
+			if out, err := dunlin([]string{"status"}); !strings.Contains(out, text) {
+				return fmt.Errorf("%s%v", out, err)
+			}
+			return nil
+		})
+	}
+	f.signal(f.nodes[2], syscall.SIGKILL)
+	shown("not alive: n3")
+	for _, v := range f.nodes[1].env {
+		if address, found := strings.CutPrefix(v, "DUNLIN_GOSSIP="); found {
+			n4.env = append(n4.env, "DUNLIN_SEEDS="+address, "DUNLIN_PARTITIONS=64")
+		}
+	}
+	f.start(n4)
+	shown("not ready: n4")
+	if _, err := dunlin(strings.Fields("plan replace n3 --with n4")); err == nil || !strings.Contains(err.Error(), "--partitions 1024") {
+		t.Errorf("the plan: %v", err)
+	}
+}
+
+// threeFoundersAndN4 starts n1 to n3, and prepares n4. All nodes get the variables env.
+func threeFoundersAndN4(t *testing.T, env ...string) *flock {
+	f := newFlock(t, 4)
+	for _, p := range f.nodes {
+		i := slices.IndexFunc(p.env, func(v string) bool { return strings.HasPrefix(v, "DUNLIN_SEEDS=") })
+		p.env[i], _, _ = strings.Cut(p.env[i], ",n4@")
+		p.env = append(p.env, env...)
+	}
+	f.start(f.nodes[:3]...)
+	f.ready(f.nodes[:3]...)
+	return f
 }
