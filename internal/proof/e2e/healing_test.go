@@ -1,8 +1,8 @@
 package e2e
 
 import (
-	"crypto/rand"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"syscall"
 	"testing"
@@ -43,11 +43,11 @@ func TestAnAutoscalerReplacesAllMachines(t *testing.T) {
 			f.start(f.nodes[:n]...)
 			f.ready(f.nodes[:n]...)
 			expect(t, 202, "PUT", f.nodes[0].url("/buckets/locks"), `{"consistency":"strong"}`)
-			written := map[string]string{}
+			written, noise := map[string]string{}, rand.NewChaCha8([32]byte{})
 			write := func(via *process, keys, size int) {
 				for range keys {
 					path, value := fmt.Sprint("/kv/b/", len(written)), make([]byte, size)
-					_, _ = rand.Read(value) // never fails
+					_, _ = noise.Read(value) // never fails
 					expect(t, 204, "PUT", via.url(path), string(value))
 					written[path] = string(value)
 				}
