@@ -46,7 +46,8 @@ func (n *Node) ownReport(v view) (r survey.Report) {
 	if c, known := v.store.Contents(); known {
 		r.Contents = new(survey.Contents{Keys: c.Keys, Bytes: c.Bytes})
 	}
-	r.Disk, r.Healing, r.NoFsync = diskReport(v.store), n.keeper.Report(), n.cfg.Durability == config.DurabilityOS
+	r.Disk = diskReport(v.store, v.Epochs(), n.self())
+	r.Healing, r.NoFsync = n.keeper.Report(), n.cfg.Durability == config.DurabilityOS
 	e := v.Epochs()
 	if e == nil {
 		r.Doubts = map[survey.Reason][]int{survey.NotReady: nil}

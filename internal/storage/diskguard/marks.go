@@ -38,6 +38,9 @@ func (g *Guard) Mark(level Level) uint64 {
 	return max(least, g.minFree.Load()>>(level-1))
 }
 
+// Raised returns how many bytes the first mark lies above MinFree, because of the reserves for the index and for tombstones.
+func (g *Guard) Raised() int64 { return int64(g.Mark(NoClient)) - int64(g.minFree.Load()) }
+
 // levelNow counts the marks that the available space is below. One of the first three, once passed, counts until a tenth more is free.
 func (g *Guard) levelNow(old Level) Level {
 	level, available := Free, g.Available()
