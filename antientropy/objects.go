@@ -197,6 +197,10 @@ func (x *exchange) push(ctx context.Context, keys []replica.Key, listed map[repl
 		return err
 	}
 	for _, k := range keys {
+		if x.parts[k.Partition].spared {
+			x.withheld[k.Partition] = true
+			continue
+		}
 		got, err := x.s.deps.Local.Get(k)
 		if err != nil {
 			return nil, fmt.Errorf("reading %q: %w", k.Key, err)

@@ -86,7 +86,7 @@ func (c *Cluster) changeNow(ctx context.Context, plan planFunc) (ring.Layout, er
 	if err != nil {
 		return ring.Layout{}, err
 	}
-	if err := s.MayPropose(next); err != nil {
+	if err := s.MayPropose(next); err != nil && !RoomOf(c).planner().IsRelief(s.Layouts, next) {
 		return ring.Layout{}, err
 	}
 	if next.Epoch != s.Newest().Epoch+1 {

@@ -15,7 +15,7 @@
 //   - What memberlist's callbacks see is copied and queued; nothing of ours runs under memberlist's locks but
 //     the decoding of a node's metadata.
 //
-// Goroutines: Start starts eight, and Stop and Kill wait for them.
+// Goroutines: Start starts nine, and Stop and Kill wait for them.
 //   - run is the event loop. It applies gossip, founds the cluster, advances the epochs and calls subscribers.
 //   - saver stores the addresses and the journal positions of peers.
 //   - enforceOutages stores why the node is out of service, and closes the gossip of a copy.
@@ -24,6 +24,7 @@
 //   - asker fetches the live epochs of peers.
 //   - joiner asks the members to admit this node.
 //   - admitter proposes layouts for the nodes that have asked.
+//   - Room.report sends reports while this node lacks room for a change.
 //
 // Single calls to peers run in short goroutines, for which Stop and Kill wait, too. memberlist has its own.
 package cluster

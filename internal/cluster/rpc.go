@@ -29,7 +29,7 @@ type Caller interface {
 func (c *Cluster) Handlers() map[string]peer.Handler {
 	return map[string]peer.Handler{
 		EndpointLive: c.serveLive, EndpointNews: c.serveNews, EndpointVote: c.serveVote, EndpointJoin: c.serveJoin,
-		EndpointForce: c.serveForce, EndpointFrame: c.serveFrame, EndpointWithdraw: c.serveWithdraw,
+		EndpointForce: c.serveForce, EndpointFrame: c.serveFrame, EndpointWithdraw: c.serveWithdraw, EndpointFull: RoomOf(c).serveFull,
 	}
 }
 

@@ -49,9 +49,18 @@ func (s *ownership) Drop(ctx context.Context, partitions []int) error {
 // StartDrop is Drop, but returns as soon as it is on the disk that the partitions are being dropped. They may be marked then.
 // Those that have anything are refused until it is deleted.
 func (s *ownership) StartDrop(ctx context.Context, partitions []int) error {
+	return s.startDrop(ctx, partitions, 0)
+}
+
+// Empty is StartDrop for partitions that the node still owns. The same commit marks those that had anything as being filled.
+func (s *ownership) Empty(ctx context.Context, partitions []int) error {
+	return s.startDrop(ctx, partitions, replica.MarkFilling)
+}
+
+func (s *ownership) startDrop(ctx context.Context, partitions []int, mark replica.Mark) error {
 	return s.inTurn(ctx, partitions, func() error {
 		for group := range slices.Chunk(partitions, dropParts) {
-			if _, err := s.beginDrop(ctx, group); err != nil {
+			if _, err := s.beginDrop(ctx, group, mark); err != nil {
 				return err
 			}
 		}
@@ -90,7 +99,7 @@ func (s *ownership) inTurn(ctx context.Context, partitions []int, f func() error
 
 func (s *ownership) dropNow(ctx context.Context, partitions []int) error {
 	for group := range slices.Chunk(partitions, dropParts) {
-		begun, err := s.beginDrop(ctx, group)
+		begun, err := s.beginDrop(ctx, group, 0)
 		if err != nil {
 			return err
 		}
@@ -145,8 +154,8 @@ func (s *ownership) dropper() {
 	}
 }
 
-// beginDrop notes durably which partitions are being dropped, and returns them: those that have something.
-func (s *ownership) beginDrop(ctx context.Context, group []int) (begun []int, err error) {
+// beginDrop notes durably which partitions are being dropped, and returns them: those that have something. They get the mark.
+func (s *ownership) beginDrop(ctx context.Context, group []int, mark replica.Mark) (begun []int, err error) {
 	for len(group) > 0 && err == nil {
 		n, marks := 0, 0
 		size := func(p int) int { return s.removing.size(s.groups().slice(p)) }
@@ -156,7 +165,7 @@ func (s *ownership) beginDrop(ctx context.Context, group []int) (begun []int, er
 		}
 		err = s.markWriter(ctx, func() error { // taken before exclusion
 			return s.exclusive(ctx, func() error {
-				some, err := s.noteDrop(group[:n])
+				some, err := s.noteDrop(group[:n], mark)
 				begun = append(begun, some...)
 				return err
 			})
@@ -167,7 +176,7 @@ func (s *ownership) beginDrop(ctx context.Context, group []int) (begun []int, er
 }
 
 // noteDrop is beginDrop's step. All shards stand, and no mark is being changed.
-func (s *ownership) noteDrop(group []int) ([]int, error) {
+func (s *ownership) noteDrop(group []int, after replica.Mark) ([]int, error) {
 	txn := s.newUpdate()
 	defer txn.Discard()
 	g := s.groups()
@@ -189,10 +198,10 @@ func (s *ownership) noteDrop(group []int) ([]int, error) {
 		return known, nil
 	}
 	// That a partition has no mark is written down, not only deleted: all may have been marked by one record.
-	none := markState{0, s.marks.latest() + 1}
+	state := markState{after, s.marks.latest() + 1}
 	for _, p := range fresh {
 		key := g.number(spaceMark, p)
-		err := errors.Join(txn.Set(g.number(spaceDropping, p), droppingValue), txn.Set(key, encodeMark(key, none)))
+		err := errors.Join(txn.Set(g.number(spaceDropping, p), droppingValue), txn.Set(key, encodeMark(key, state)))
 		for _, object := range s.removingOf(p) {
 			err = errors.Join(err, txn.Delete(removingKey([]byte(object))))
 		}
@@ -219,7 +228,7 @@ func (s *ownership) noteDrop(group []int) ([]int, error) {
 	}
 	s.drops.set(true, fresh...)
 	for _, p := range fresh {
-		s.marks.store(p, none)
+		s.marks.store(p, state)
 		s.removing.drop(g.slice(p), s.removingOf(p))
 	}
 	return append(known, fresh...), nil

@@ -22,6 +22,8 @@ type Planner struct {
 	Newcomer func(name string) (*Newcomer, error)
 	// Lineage is the id that a forced removal gets. It must be random.
 	Lineage [16]byte
+	// Full lists the members that lack room for the change under way.
+	Full []ring.NodeID
 }
 
 // Next returns the layout that follows the live ones, which are given oldest first. Errors wrap ErrRequest or ring.ErrInvalid.
@@ -31,7 +33,7 @@ func (p Planner) Next(req Request, live []ring.Layout) (ring.Layout, error) {
 	case ActionCancel:
 		return p.cancel(newest, live)
 	case ActionJoin:
-		return planJoin(req, newest)
+		return p.join(req, live)
 	case ActionBucket:
 		return p.bucket(req, live)
 	case ActionAddRegion, ActionDropRegion:
@@ -100,7 +102,11 @@ func (p Planner) remove(names []string, live []ring.Layout) (ring.Layout, error)
 		}
 		lost = append(lost, m.ID)
 	}
-	return without(live, ring.Change{Remove: lost})
+	next, err := without(live, ring.Change{Remove: lost})
+	if err == nil && losesOnlyArrivals(live, lost) { // the old members may be full
+		next = rebase(live, next)
+	}
+	return next, err
 }
 
 // cancel returns to the oldest live layout. A leaving member cannot cancel its own leave. It may have missed the end of the
@@ -152,7 +158,8 @@ func (p Planner) bucket(req Request, live []ring.Layout) (ring.Layout, error) {
 	return newest.Next(change)
 }
 
-func planJoin(req Request, newest ring.Layout) (ring.Layout, error) {
+func (p Planner) join(req Request, live []ring.Layout) (ring.Layout, error) {
+	newest := live[len(live)-1]
 	m := ring.Member{Name: req.Node, Weight: max(req.Weight, 1), Region: req.Region}
 	if regions := newest.MemberRegions(); req.Region == "" && !slices.Contains(regions, ring.DefaultRegion) {
 		return ring.Layout{}, Refuse("the region of the new node is missing; the members are in %s", strings.Join(regions, ", "))
@@ -161,7 +168,7 @@ func planJoin(req Request, newest ring.Layout) (ring.Layout, error) {
 	if req.Zone != nil {
 		m.Zone = *req.Zone
 	}
-	return newest.Next(ring.Change{Join: []ring.Member{m}})
+	return p.Admit(live, ring.Change{Join: []ring.Member{m}})
 }
 
 // Force returns the layout of a forced removal of members, given by name or id. Members that were leaving stay.
@@ -198,7 +205,7 @@ func (p Planner) Force(names []string, live []ring.Layout) (ring.Layout, error) 
 //
 // With two ordinary changes at once, members would disagree on which epoch holds everything, and a new member might read by
 // an epoch that others no longer write to. Removals and cancellations cannot wait, because the change that is under way may
-// be waiting for a lost member.
+// be waiting for a lost member. The caller also lets a join pass for which Planner.IsRelief holds.
 func (s State) MayPropose(next ring.Layout) error {
 	newest := s.Newest()
 	removal := len(next.Removed) > len(newest.Removed) && !slices.ContainsFunc(next.Members, func(m ring.Member) bool {

@@ -11,6 +11,8 @@
 //   - A directory that may be an older copy counts in no read, exchanges no keys and enters no reap round.
 //   - A node enters the reap round of a partition that it gains while it holds nothing of that partition.
 //   - A node drops partitions of other nodes only while it knows of a single epoch.
+//   - A node empties a copy of a live epoch only if nobody will ever read by that epoch.
 //
-// Goroutines: Start starts three, which verify the directory, drop partitions and hand over settings. Close waits for them.
+// Goroutines: Start starts five, which verify the directory, drop partitions, make room, hand over settings and note epochs.
+// Close waits for them.
 package lifecycle

@@ -75,6 +75,7 @@ func (m *Manager) Start() {
 	m.stop = stop
 	m.running.Go(func() { m.verify(ctx) })
 	m.running.Go(func() { m.sweep(ctx) })
+	m.running.Go(func() { m.makeRoom(ctx) })
 	m.running.Go(func() { m.handOver(ctx) })
 	m.running.Go(func() { m.followEpochs(ctx) })
 }

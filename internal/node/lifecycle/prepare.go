@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dunlindb/dunlin/internal/cluster"
 	"github.com/dunlindb/dunlin/internal/model/replica"
 	"github.com/dunlindb/dunlin/ring"
 )
@@ -22,6 +23,9 @@ import (
 // before a key was reaped. So a member that had left drops its hints and all partitions, also those that it owns only in an
 // older live epoch.
 func (m *Manager) Prepare(ctx context.Context, e *ring.Epochs) error {
+	if err := m.awaitEmptying(ctx); err != nil {
+		return err
+	}
 	if err := m.number(ctx, e); err != nil {
 		return err
 	}
@@ -150,6 +154,8 @@ func (m *Manager) Incomplete(e *ring.Epochs) error {
 	switch epoch, ps := m.deps.Syncer.Unfilled(); {
 	case epoch != e.Newest().Epoch():
 		return fmt.Errorf("epoch %d came meanwhile", epoch)
+	case len(ps) > 0 && m.deps.Store.Status().Full:
+		return fmt.Errorf("%d partitions are being filled, and %w", len(ps), cluster.ErrNoRoom)
 	case len(ps) > 0:
 		return fmt.Errorf("%d partitions are being filled", len(ps))
 	}
