@@ -88,7 +88,7 @@ func fetchSettings(ctx context.Context, c *Cluster, name string) {
 
 // planRequest returns the layout that a request makes. If a replacement lacks its new node, the error names another node that fits.
 func planRequest(c *Cluster, req epochs.Request, live []ring.Layout) (ring.Layout, error) {
-	next, err := c.planner().Next(req, live)
+	next, err := RoomOf(c).planner().Next(req, live)
 	if errors.As(err, new(epochs.NoNewcomer)) {
 		if command := replaceCommand(c, req.Node, live); command != "" {
 			err = fmt.Errorf("%w. Another new node can take the place: run `%s`", err, command)
