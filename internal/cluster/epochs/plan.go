@@ -58,7 +58,11 @@ func (p Planner) Next(req Request, live []ring.Layout) (ring.Layout, error) {
 		}
 		return without(live[len(live)-1:], ring.Change{Leave: []ring.NodeID{m.ID}})
 	case ActionReplace:
-		return p.replace(m, req.With, live)
+		next, err := p.replace(m, req.With, live)
+		if _, joins := Find([]ring.Layout{next}, req.With); err == nil && joins && len(live) > 1 {
+			next = rebase(live, next) // the others may lack room for any of the lost member's partitions
+		}
+		return next, err
 	case ActionUpdate:
 		if req.Weight != 0 {
 			m.Weight = req.Weight

@@ -44,11 +44,13 @@ func TestOldMembersGainNothingInARelief(t *testing.T) {
 		return after(t, s, planner("a", names), Request{Action: ActionRemove, Node: names})
 	}
 	p, x, y := crowded(""), ring.Member{Name: "x"}, ring.Member{Name: "y"}
+	replace := Request{Action: ActionReplace, Node: "e", With: "x"}
 	stuck := remove(First(l), "e")
 	for name, s := range map[string]State{
 		"a removal":                 joined(t, stuck, p, x),
 		"a leave":                   joined(t, after(t, First(l), p, Request{Action: ActionLeave, Node: "e"}), p, x),
 		"a join":                    joined(t, joined(t, First(l), p, x), p, y),
+		"a joining node replaces":   after(t, joined(t, First(l), p, x), planner("a", "e"), replace),
 		"two new nodes":             joined(t, stuck, p, x, y),
 		"two lost, and two in turn": joined(t, joined(t, remove(First(l), "d,e"), p, x), p, y),
 		"the first new one is lost": joined(t, remove(joined(t, stuck, p, x), "x"), p, y),
