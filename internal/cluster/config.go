@@ -78,8 +78,8 @@ type Config struct {
 	Hide Capabilities
 	// Replace: take the place of the member that has this node's name and does not answer.
 	Replace bool
-	// KeepSpares: admit no new node while a member is down, so that the node can take that member's place.
-	KeepSpares bool
+	// Heals: the node runs with --heal-after. It admits no new node while a member is down, and ends open votes on removals.
+	Heals bool
 	// MayVote returns nil once the node is sure that its directory is the latest one; nil: it always is.
 	MayVote func() error
 	// Prepare makes this node ready for an epoch before any operation goes by it; nil: nothing is to be done. It may be

@@ -114,7 +114,7 @@ func (v survivors) mayAdmit(ctx context.Context, s epochs.State, j *joinRequest)
 		}
 	}
 	_, err := c.admit(newest, s.Layouts, []joinRequest{*j})
-	if err == nil && !taken && c.cfg.KeepSpares {
+	if err == nil && !taken && c.cfg.Heals {
 		return v.holdSpare(ctx, s, j.member)
 	}
 	return err
@@ -122,14 +122,15 @@ func (v survivors) mayAdmit(ctx context.Context, s epochs.State, j *joinRequest)
 
 var errSpare = errors.New("this node waits as a spare")
 
-// holdSpare returns an error that wraps errSpare while a member is down, because a join could not end then.
+// holdSpare returns an error while a member is down, because a join could not end then. Once gossip agrees, the error wraps errSpare.
 func (v survivors) holdSpare(ctx context.Context, s epochs.State, spare ring.Member) error {
 	c := v.c
 	down := slices.DeleteFunc(s.WaitedFor(), c.Alive)
 	if len(down) == 0 {
-		down = slices.DeleteFunc(s.WaitedFor(), v.rollCall(ctx, s))
-	}
-	if len(down) == 0 {
+		if silent := slices.DeleteFunc(s.WaitedFor(), v.rollCall(ctx, s)); len(silent) > 0 {
+			m, _ := epochs.Find(s.Layouts, silent[0].String())
+			return fmt.Errorf("%s does not answer, so a join could not end", m.Name) // the node asks the next member, whose link may work
+		}
 		return nil
 	}
 	c.mu.Lock()

@@ -23,6 +23,7 @@ func (n *Node) joinSelfHealing() (err error) {
 		Records: spread.Deps{
 			Self: n.self(), Store: n.meta(), Peers: n.toAllMembers(), Alive: n.livePeers, Members: n.otherMembers, Older: peer.Older, Log: n.log,
 		},
+		BadDisk: n.missesWrites,
 		Hinted: func() []ring.NodeID {
 			targets := v.store.DroppedTargets()
 			for _, t := range v.store.HintTargets() {

@@ -16,7 +16,7 @@ import (
 // Guard names a rule that can prevent a healing. The names appear in the HTTP interface.
 type Guard string
 
-// The guards, in the order in which Decide applies them.
+// The guards.
 const (
 	Setting    Guard = "setting"
 	Paused     Guard = "paused"
@@ -80,7 +80,7 @@ func Decide(found survey.Result) (v Verdict) {
 	for _, id := range c.up {
 		v.Left = max(v.Left, c.Members[id].Healing.Left)
 	}
-	if v.Hold = first(c.disputed, c.unsound, c.restoring, c.votes, c.onlyCopy); v.Hold != nil {
+	if v.Hold = first(c.disputed, c.restoring, c.onlyCopy, c.unsound, c.votes); v.Hold != nil {
 		return v
 	}
 	if v.Next, v.Spare, v.Hold = c.plan(); v.Hold == nil && v.Left == 0 {
@@ -198,7 +198,18 @@ func (c facts) onlyCopy() *Hold {
 			}
 		}
 	}
+	for _, id := range c.up { // only an exchange with the lost member would clear this damage
+		if m := c.Members[id]; slices.ContainsFunc(m.Doubts[survey.Damaged], c.wasHeld) {
+			return hold(OnlyCopy, "%s has lost writes, of which %s may hold the only copy. If %[2]s is lost for good, run `%s`",
+				m.Name, c.lost.Name, c.command())
+		}
+	}
 	return nil
+}
+
+// wasHeld reports whether the lost member holds a partition, which another member has named.
+func (c facts) wasHeld(p int) bool {
+	return p >= 0 && p < c.Epochs.Partitions() && c.Epochs.Holds(p, c.lost.ID)
 }
 
 // keysOf names the keys of a partition for a message.

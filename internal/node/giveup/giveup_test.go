@@ -109,7 +109,7 @@ func TestGuards(t *testing.T) {
 		"stalled":           {four(doubts(survey.DiskStalled)), Unsound},
 		"failing":           {four(doubts(survey.DiskFailing)), Unsound},
 		"full":              {four(doubts(survey.DiskFull)), Unsound},
-		"damaged":           {four(doubts(survey.Damaged)), Unsound},
+		"damaged":           {scene{zones: "---", n2: doubts(survey.Damaged)}, OnlyCopy},
 		"stopping":          {four(func(m *survey.Member) { m.Stopping = true }), Unsound},
 		"a later epoch":     {four(func(m *survey.Member) { m.Healing.Epoch++ }), Unsound},
 		"hints":             {four(func(m *survey.Member) { m.Healing.Hints = true }), Hints},
@@ -130,6 +130,7 @@ func TestGuards(t *testing.T) {
 
 		"no spare":            {three(), Replicas},
 		"a spare that stops":  {three(func(m *survey.Member) { m.Stopping = true }), Replicas},
+		"a sick spare":        {three(func(m *survey.Member) { m.Healing.BadDisk = true }), Spare},
 		"a small spare":       {three(cramped), Room},
 		"a released spare":    {three(released), Spare},
 		"a spare of n2":       {three(called("n2")), Spare},

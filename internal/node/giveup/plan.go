@@ -101,6 +101,8 @@ func (c facts) unfit(spare ring.Member) *Hold {
 	switch w := c.Waiting[spare.ID]; {
 	case w.Healing == nil: // its probe would not wait for the fill
 		return hold(Spare, "a member would lack --heal-after")
+	case w.Healing.BadDisk:
+		return hold(Spare, "a member would have a disk that is sick or full")
 	case spare.RegionName() != c.lost.RegionName():
 		return hold(Spare, "region %s would get no new member", c.lost.RegionName())
 	case w.Healing.Partitions != c.Epochs.Q():

@@ -41,6 +41,7 @@ type Deps struct {
 	Syncer  *antientropy.Syncer
 	Records spread.Deps
 	Ready   func() error
+	BadDisk func() bool // the disk is stalled, failing or full
 	Survey  func(context.Context) survey.Result
 	Hinted  func() []ring.NodeID // the targets of this node's hints, also of dropped ones
 	Events  *events.List
@@ -140,6 +141,7 @@ func (k *Keeper) Report() *survey.Healing {
 	e := k.Cluster.Epochs()
 	if e == nil {
 		h.Region, h.Zone, h.Weight, h.Partitions = k.Self.Region, k.Self.Zone, k.Self.Weight, k.Partitions
+		h.BadDisk = k.BadDisk()
 		return h
 	}
 	dead, end := k.wait(e)

@@ -21,11 +21,12 @@ type Healing struct {
 	Hints    bool          `json:"hints,omitempty"`    // it holds, or has dropped, writes for a live member
 	Voteless bool          `json:"voteless,omitempty"` // since its restart
 
-	// A node that waits to join reports these settings.
+	// A node that waits to join reports these fields.
 	Region     string `json:"region,omitempty"`
 	Zone       string `json:"zone,omitempty"`
 	Weight     int    `json:"weight,omitempty"`
 	Partitions int    `json:"partitions,omitempty"`
+	BadDisk    bool   `json:"bad_disk,omitempty"` // stalled, failing or full
 }
 
 // Down reports whether the member gave no answer.

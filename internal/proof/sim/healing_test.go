@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/dunlindb/dunlin/client"
+	"github.com/dunlindb/dunlin/internal/cluster/paxos"
 	"github.com/dunlindb/dunlin/internal/proof/tier"
 )
 
@@ -67,6 +68,11 @@ func (w ward) awaitRemoval(asked, m *member) {
 	if !w.soon(3*time.Minute, func() bool { return w.isRemoved(m) }) {
 		w.t.Errorf("%s was not given up: %+v", m.name, w.healStatus(asked))
 	}
+}
+
+// byID returns the machines that serve. The first one proposes healings, and new nodes ask it first.
+func (w ward) byID() []*member {
+	return slices.SortedFunc(slices.Values(w.present()), func(a, b *member) int { return a.nodeID().Compare(b.nodeID()) })
 }
 
 func (w ward) kill(m *member) {
@@ -310,7 +316,7 @@ func TestHealingNeverForces(t *testing.T) {
 // Two survivors cannot reach each other, although both answer the proposer.
 func TestHealingWaitsForTheComparison(t *testing.T) {
 	inHerd(t, Plan{Nodes: 4}, func(w ward) {
-		ms := slices.SortedFunc(slices.Values(w.members), func(a, b *member) int { return a.nodeID().Compare(b.nodeID()) })
+		ms := w.byID()
 		heal := w.cutStreams(between(ms[1:2], ms[2:])...)
 		w.kill(ms[3])
 		w.expectHeld(ms[0], "uncompared", ms[3])
@@ -330,7 +336,7 @@ func TestASecondDeathDuringAHealing(t *testing.T) {
 		w.fillRange(w.members[0], "b", 20, "")
 		spare := w.members[w.plan.Nodes]
 		w.kill(w.members[2])
-		ms := slices.SortedFunc(slices.Values(w.present()), func(a, b *member) int { return a.nodeID().Compare(b.nodeID()) })
+		ms := w.byID()
 		heal = w.cutStreams(between(ms[1:], []*member{spare})...)
 		w.boot(spare)
 		w.awaitRemoval(w.members[0], w.members[2])
@@ -400,6 +406,69 @@ func TestHealingInRegions(t *testing.T) {
 		w.boot(w.members[7])
 		w.must(w.until(5*time.Minute, "whole", w.whole))
 		w.expectRange(asked, "b", 20)
+	})
+}
+
+// The proposer crashes when the removal is accepted, and the member returns. A later join must not decide that removal.
+func TestAnInterruptedHealingIsEnded(t *testing.T) {
+	tier.Heavy(t)
+	for name, alone := range map[string]bool{"accepted by all": false, "accepted by the proposer": true} {
+		t.Run(name, func(t *testing.T) {
+			inHerd(t, Plan{Nodes: 5, Spares: 1}, func(w ward) {
+				ms := w.byID()
+				proposer, away := ms[0], ms[4]
+				accepts := func(m *member) bool {
+					b, _ := m.dir.Load("register")
+					s, err := paxos.DecodeState(b)
+					return err == nil && s.Epoch == 3 && !s.Accepted.IsZero()
+				}
+				w.kill(away)
+				for end := time.Now().Add(time.Minute); !accepts(ms[1]) && !(alone && accepts(proposer)); time.Sleep(200 * time.Microsecond) {
+					if time.Now().After(end) {
+						w.t.Fatal("no member has accepted the removal")
+					}
+				}
+				heal := w.cut(between(ms[:1], ms[1:])...)
+				if !alone {
+					heal()
+				}
+				w.must(proposer.crash(true))
+				w.boot(away)
+				if time.Sleep(5 * time.Second); alone {
+					heal()
+				}
+				w.boot(proposer)
+				time.Sleep(time.Minute)
+				w.expect(ms[1], "GET /cluster/transfers", "", atOnce, 200, `"epoch":3`)
+				removed := w.isRemoved(away)
+				w.boot(w.members[5])
+				w.awaitProbe(w.members[5])
+				if s := w.healStatus(ms[1]); w.isRemoved(away) != removed || (s.Last != nil) != removed {
+					w.t.Errorf("removed before the join: %v; after it: %v; the last healing: %+v", removed, w.isRemoved(away), s.Last)
+				}
+			})
+		})
+	}
+}
+
+func TestASoundSpareGoesBeforeASickOne(t *testing.T) {
+	inHerd(t, Plan{Nodes: 3, Spares: 2}, func(w ward) {
+		sick, sound := w.members[3], w.members[4]
+		w.kill(w.members[2])
+		w.boot(sick)
+		sick.set(func() { sick.broken = 1 })
+		w.expectHeld(w.members[0], "spare", w.members[2])
+		w.boot(sound)
+		w.awaitProbe(sound)
+	})
+}
+
+func TestOneBadLinkKeepsNoNodeWaiting(t *testing.T) {
+	inHerd(t, Plan{Nodes: 4, Spares: 1}, func(w ward) {
+		ms := w.byID()
+		w.cutStreams(between(ms[:1], ms[3:])...)
+		w.boot(w.members[4])
+		w.awaitProbe(w.members[4])
 	})
 }
 
