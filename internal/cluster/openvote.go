@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/cluster/epochs"
@@ -43,20 +44,18 @@ func (o openVotes) accepted() []byte {
 	return vote.Value
 }
 
-// end proposes the accepted removal again. If its member is back, end proposes a layout without a change, which wins unless the removal
-// may be decided already.
+// end proposes a layout without a change, which wins unless the removal may be decided already. end waits until all members answer,
+// because only a healing, with its guards, may give up a silent member.
 func (o openVotes) end(ctx context.Context, accepted []byte) {
 	ctx, cancel := context.WithTimeout(ctx, 2*voteTimeout)
 	defer cancel()
-	won, err := o.c.changeNow(ctx, func(newest ring.Layout, _ []ring.Layout) (ring.Layout, error) {
+	won, err := o.c.changeNow(ctx, func(newest ring.Layout, live []ring.Layout) (ring.Layout, error) {
 		next, err := ring.DecodeLayout(accepted)
-		switch {
-		case err != nil || next.Epoch != newest.Epoch+1 || len(next.Removed) == len(newest.Removed):
+		down := slices.DeleteFunc(epochs.State{Layouts: live}.WaitedFor(), o.c.Alive)
+		if err != nil || next.Epoch != newest.Epoch+1 || len(next.Removed) == len(newest.Removed) || len(down) > 0 {
 			return ring.Layout{}, errNothingToDo
-		case epochs.Outdated(newest, accepted, o.c.Alive):
-			return newest.Next(ring.Change{})
 		}
-		return next, nil
+		return newest.Next(ring.Change{})
 	})
 	o.c.log.Debug("tried to end an open vote", "op", "vote", "epoch", won.Epoch, "err", err)
 }

@@ -24,7 +24,8 @@ const healAfter = 20 * time.Second
 // inHerd runs a test on a cluster with --heal-after and a strong bucket.
 func inHerd(t *testing.T, p Plan, test func(w ward)) {
 	synctest.Test(t, func(t *testing.T) {
-		p.Seed, p.Parts, p.HealAfter, p.NetFaults = 1, 16, healAfter, netFaults{least: time.Millisecond, most: 2 * time.Millisecond}
+		p.Seed, p.Parts, p.HealAfter = 1, max(p.Parts, 16), healAfter
+		p.NetFaults = netFaults{least: time.Millisecond, most: 2 * time.Millisecond}
 		w := ward{newWorld(p, slog.New(slog.DiscardHandler)), t}
 		defer func() { w.must(w.close()) }()
 		if err := errors.Join(w.startAll(), w.ready(), w.makeBucket("locks", `{"consistency":"strong"}`)); err != nil {
@@ -437,10 +438,16 @@ func TestAnInterruptedHealingIsEnded(t *testing.T) {
 				if time.Sleep(5 * time.Second); alone {
 					heal()
 				}
+				w.must(away.stop()) // a short stop must not decide the vote
 				w.boot(proposer)
+				time.Sleep(15 * time.Second)
+				w.boot(away)
 				time.Sleep(time.Minute)
 				w.expect(ms[1], "GET /cluster/transfers", "", atOnce, 200, `"epoch":3`)
 				removed := w.isRemoved(away)
+				if removed && alone {
+					w.t.Error("a removal that one member had accepted was decided")
+				}
 				w.boot(w.members[5])
 				w.awaitProbe(w.members[5])
 				if s := w.healStatus(ms[1]); w.isRemoved(away) != removed || (s.Last != nil) != removed {
