@@ -6,8 +6,12 @@ import "slices"
 // that such a copy has, so nobody fills the copy further.
 //
 // A copy is not abandoned if a member was removed since id gained the copy. The copy may be the last one of that member's writes.
+// Nor is a copy abandoned if half of the base's primaries are removed. Hints stand in for those primaries, and end in this copy.
 func (e *Epochs) Abandoned(p int, id NodeID) bool {
 	if len(e.rings) < 3 || e.reading > 0 || e.Base().IsPrimary(p, id) || e.Newest().IsPrimary(p, id) || !e.Holds(p, id) {
+		return false
+	}
+	if old := e.Base().Primaries(p); 2*len(slices.DeleteFunc(slices.Clone(old), e.Removed)) <= len(old) {
 		return false
 	}
 	for i, r := range e.rings {

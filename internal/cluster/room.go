@@ -122,7 +122,7 @@ func (r Room) Advice() string {
 		where = " in the same region"
 	}
 	if slices.ContainsFunc(full, func(id ring.NodeID) bool { _, old := s.Layouts[0].Member(id); return !old }) {
-		other = ". If a joining node is too small for any share, stop and remove it"
+		other = ". If a joining node is too small for any share, run dunlin cancel; if that is refused, stop and remove the node"
 	}
 	return fmt.Sprintf("the change waits for room on %s: start a new, empty node%s, or enlarge the disks%s",
 		strings.Join(names, ", "), where, other)

@@ -115,3 +115,45 @@ func relieve(w *world) error {
 	}
 	return err
 }
+
+// The only primary of some keys is removed, so their later writes reach the oldest epoch only as hints. The hints go to the copies of the
+// stuck change, which a full member must not empty.
+func TestWritesAfterARemovalOutlastARelief(t *testing.T) {
+	inHerd(t, Plan{Nodes: 4, Spares: 1, Parts: 64}, func(w ward) {
+		via, stay, fresh := w.members[0], w.members[:3], w.members[4]
+		setFree := func(free uint64, ms ...*member) {
+			for _, m := range ms {
+				m.set(func() { m.free = free })
+			}
+		}
+		w.must(errors.Join(w.makeBucket("single", `{"n":1}`), w.until(time.Minute, "whole", w.whole)))
+		w.fillRange(via, "b", 100, "")
+		setFree(2<<30, stay[1])
+		w.kill(w.members[3])
+		time.Sleep(15 * time.Second)
+		w.expect(via, "POST /cluster/remove/n4", "", 10*time.Second, 202, "")
+		time.Sleep(15 * time.Second)
+		w.expect(via, "GET /cluster/transfers", "", atOnce, 200, "waits for room")
+		var acked []string
+		for i := range 200 {
+			if _, err := call(w.observer, "PUT", fmt.Sprint(via.url(), "/kv/single/", i), "v"); err == nil {
+				acked = append(acked, fmt.Sprint("GET /kv/single/", i))
+			}
+		}
+		if len(acked) == 0 {
+			w.t.Fatal("no write was acknowledged")
+		}
+		time.Sleep(time.Minute) // for the hints
+		setFree(4<<30, stay[0], stay[2])
+		w.boot(fresh)
+		fresh.set(func() { fresh.slow = 8 * time.Second })
+		time.Sleep(2 * time.Minute)
+		setFree(diskFree, stay...)
+		fresh.set(func() { fresh.slow = 0 })
+		w.awaitProbe(fresh)
+		time.Sleep(time.Minute)
+		for _, read := range acked {
+			w.expect(via, read, "", time.Second, 200, "v")
+		}
+	})
+}
