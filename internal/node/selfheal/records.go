@@ -69,7 +69,9 @@ var recordKind = spread.Kind[record]{
 
 // write stores a record here and on the live members. It first takes over their records, so that the new one outranks them.
 func (k *Keeper) write(ctx context.Context, r record) (missing []ring.NodeID, err error) {
-	k.records.Sync(ctx)
+	short, cancel := context.WithTimeout(ctx, time.Second) // a frozen member must leave time for the change
+	defer cancel()
+	k.records.Sync(short)
 	return k.records.Change(ctx, r.name, func(old record, _ bool) (record, error) {
 		r.written = max(k.Now().UnixMilli(), old.written+1)
 		return r, nil

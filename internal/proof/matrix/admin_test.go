@@ -127,3 +127,11 @@ func describeUser(users []client.User, name string) string {
 	}
 	return absent
 }
+
+// steersHealing returns the test of a command after which the majority must have a state of healing.
+func steersHealing(state string) func(*cell) {
+	return func(x *cell) {
+		x.prints("healing: " + state)
+		x.equal("the state", ask(x, x.witness.Healing).State, state)
+	}
+}

@@ -8,8 +8,10 @@ import (
 	"github.com/dunlindb/dunlin/client"
 )
 
-// lastRows end TestCommands, because they leave a change under way.
+// lastRows end TestCommands, because they depend on their order, or leave a change under way.
 var lastRows = []row{
+	{"healing pause", "", steersHealing(client.HealPaused)},
+	{"healing resume", "", steersHealing(client.HealOff)},
 	{"update", "no wait", func(x *cell) { // a majority decides, so this needs no n1
 		if x.start("n2", "--weight=2", "--yes", "--no-wait").wait(sentOnce) {
 			x.becomes("the weight of n2", 2, func() any { return x.member("n2").Weight })
