@@ -80,6 +80,8 @@ type Config struct {
 	Replace bool
 	// Heals: the node runs with --heal-after. It admits no new node while a member is down, and ends open votes on removals.
 	Heals bool
+	// CheckDisk may refuse a new node that the next layout would add. Heals requires it.
+	CheckDisk func(ctx context.Context, node ring.Member, next ring.Layout) error
 	// MayVote returns nil once the node is sure that its directory is the latest one; nil: it always is.
 	MayVote func() error
 	// Prepare makes this node ready for an epoch before any operation goes by it; nil: nothing is to be done. It may be

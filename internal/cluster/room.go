@@ -117,6 +117,9 @@ func (r Room) Advice() string {
 		return ""
 	}
 	slices.Sort(names)
+	if len(slices.DeleteFunc(s.WaitedFor(), r.c.Alive)) > 0 { // no node can join, and stopping another one could cost the majority
+		return fmt.Sprintf("the change waits for room on %s: first start or replace the members that do not answer", strings.Join(names, ", "))
+	}
 	where, other := "", ""
 	if s.Newest().HasRegions() {
 		where = " in the same region"

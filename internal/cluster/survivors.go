@@ -113,11 +113,14 @@ func (v survivors) mayAdmit(ctx context.Context, s epochs.State, j *joinRequest)
 			return err
 		}
 	}
-	_, err := c.admit(newest, s.Layouts, []joinRequest{*j})
-	if err == nil && !taken && c.cfg.Heals {
-		return v.holdSpare(ctx, s, j.member)
+	next, err := c.admit(newest, s.Layouts, []joinRequest{*j})
+	if err != nil || taken || !c.cfg.Heals {
+		return err
 	}
-	return err
+	if err := v.holdSpare(ctx, s, j.member); err != nil {
+		return err
+	}
+	return c.cfg.CheckDisk(ctx, j.member, next)
 }
 
 var errSpare = errors.New("this node waits as a spare")
@@ -137,8 +140,8 @@ func (v survivors) holdSpare(ctx context.Context, s epochs.State, spare ring.Mem
 	delete(c.joins, spare.ID)
 	c.mu.Unlock()
 	lost, _ := epochs.Find(s.Layouts, down[0].String())
-	return fmt.Errorf("%w until %s returns or is given up: dunlin status shows the countdown, and "+
-		"`dunlin replace %[2]s --with %s` gives %[2]s up at once", errSpare, lost.Name, spare.Name)
+	return fmt.Errorf("%w until %s returns or is given up: see healing in dunlin status. "+
+		"To decide by hand, run `dunlin replace %[2]s --with %s`", errSpare, lost.Name, spare.Name)
 }
 
 // risksWrites reports whether giving up the member lost risks default writes.

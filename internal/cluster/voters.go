@@ -65,13 +65,14 @@ func (c *Cluster) knownToVotersLocked() error {
 }
 
 // votelessAfter is how long after its start a node tells that it cannot vote. Mostly the others answer within seconds.
+// A node that heals tells at once, or a short --heal-after would begin a vote that cannot end.
 const votelessAfter = 30 * time.Second
 
 // Voteless says why this node has no vote on changes of the layout since it was started; else it is empty.
 func (c *Cluster) Voteless() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.layout == nil || c.gone != "" || c.Stopped() || time.Since(c.started) < votelessAfter {
+	if c.layout == nil || c.gone != "" || c.Stopped() || time.Since(c.started) < votelessAfter && !c.cfg.Heals {
 		return ""
 	}
 	if err := c.knownToVotersLocked(); err != nil {

@@ -50,7 +50,7 @@ func Normalize(flag, text string) (string, error) {
 		return decimalWithZero.ReplaceAllString(trimmed, "$1"), nil // 010 is ten, not octal
 	case reflect.TypeFor[time.Duration]():
 		if _, err := time.ParseDuration(strings.ReplaceAll(word, " ", "")); err != nil {
-			return "", fmt.Errorf("%q is no duration; use a number with the unit ms, s, m or h, such as 5s", text)
+			return "", fmt.Errorf("%q is no duration; use a number with the unit ms, s, m or h, such as 5s or 30m", text)
 		}
 		return strings.ReplaceAll(word, " ", ""), nil
 	case reflect.TypeFor[slog.Level]():

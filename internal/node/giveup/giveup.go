@@ -73,7 +73,7 @@ func Decide(found survey.Result) (v Verdict) {
 		return v
 	}
 	if len(v.Down) > 1 {
-		v.Hold = hold(Several, "%d members do not answer, and they may serve beyond a split", len(v.Down))
+		v.Hold = hold(Several, "%d members do not answer, and they may serve beyond a split. Start them, or see dunlin remove", len(v.Down))
 		return v
 	}
 	c.lost = v.Down[0]
@@ -121,7 +121,8 @@ func (c facts) anyMember(g Guard, format string, matches func(*survey.Healing) b
 }
 
 func (c facts) setting() *Hold {
-	return c.anyMember(Setting, "--heal-after is not in effect on %s", func(h *survey.Healing) bool { return h == nil })
+	return c.anyMember(Setting, "--heal-after is not in effect on %s. Every member needs the setting, and a release that has it",
+		func(h *survey.Healing) bool { return h == nil })
 }
 
 func (c facts) paused() *Hold {

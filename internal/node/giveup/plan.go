@@ -18,7 +18,7 @@ func (c facts) plan() (next ring.Layout, spare string, objection *Hold) {
 		if h == nil {
 			return next, m.Name, nil
 		}
-		objection = cmp.Or(objection, hold(h.Guard, "with the spare %s, %s", m.Name, h.Reason))
+		objection = cmp.Or(objection, hold(h.Guard, "with the spare %s, %s. Mend that, or start another empty node", m.Name, h.Reason))
 	}
 	if cost == nil {
 		return removal, "", nil

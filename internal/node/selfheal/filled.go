@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"strings"
+
+	"github.com/dunlindb/dunlin/internal/cluster"
 )
 
 // Filled implements admin.SelfHealing.
@@ -17,6 +19,9 @@ func (k *Keeper) Filled() error {
 	text := "this node's join has not ended"
 	if waiting := k.Cluster.Progress().Waiting; len(waiting) > 0 {
 		text += ", and waits for members " + strings.Join(waiting, "; ")
+	}
+	if advice := cluster.RoomOf(k.Cluster).Advice(); advice != "" {
+		text += "; " + advice
 	}
 	return errors.New(text)
 }

@@ -62,6 +62,9 @@ func (k *Keeper) Status(found survey.Result) *client.HealStatus {
 	default:
 		s.State, s.Text = client.HealOn, fmt.Sprintf("on; a member that is down for %s is given up", after)
 	}
+	if paused && after == 0 {
+		s.Text += "; no member has --heal-after"
+	}
 	return s
 }
 

@@ -305,6 +305,8 @@ func TestHealingNeverForces(t *testing.T) {
 		w.kill(w.members[2])
 		w.restart(w.members[1], 0)
 		w.boot(w.members[3])
+		time.Sleep(15 * time.Second)
+		w.expect(w.members[0], "GET /cluster/healing", "", time.Second, 200, `"guard":"votes"`)
 		w.expectHeld(w.members[0], "votes", w.members[2])
 		w.expect(w.members[0], "POST /cluster/replace/n3?with=n4", "", 4*time.Second, 202, "")
 		w.awaitProbe(w.members[3])
@@ -435,10 +437,11 @@ func TestAnInterruptedHealingIsEnded(t *testing.T) {
 				}
 				w.must(proposer.crash(true))
 				w.boot(away)
-				if time.Sleep(5 * time.Second); alone {
+				time.Sleep(5 * time.Second)
+				w.must(away.stop()) // a short stop must not decide the vote
+				if alone {
 					heal()
 				}
-				w.must(away.stop()) // a short stop must not decide the vote
 				w.boot(proposer)
 				time.Sleep(15 * time.Second)
 				w.boot(away)
@@ -467,6 +470,8 @@ func TestASoundSpareGoesBeforeASickOne(t *testing.T) {
 		w.expectHeld(w.members[0], "spare", w.members[2])
 		w.boot(sound)
 		w.awaitProbe(sound)
+		time.Sleep(time.Minute)
+		w.expect(sick, "GET /readyz", "", atOnce, 503, "mend the disk, or stop the node")
 	})
 }
 
