@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/dunlindb/dunlin/internal/freeze"
@@ -47,8 +48,9 @@ func (o Options) withDefaults() Options {
 // Server is an [http.Server] with the limits of Options.
 type Server struct {
 	*http.Server
-	limit   *connLimit
-	freezes *freeze.Detector
+	limit    *connLimit
+	freezes  *freeze.Detector
+	shedding atomic.Bool
 }
 
 // New returns a server that listens nowhere yet.
@@ -56,7 +58,6 @@ func New(opt Options, h http.Handler) *Server {
 	opt = opt.withDefaults()
 	limit := newConnLimit(opt.MaxConns, opt.WriteTimeout)
 	s := &Server{limit: limit, freezes: limit.freezes, Server: &http.Server{
-		Handler:           withoutExpired(withStreamDeadlines(h, opt.WriteTimeout)),
 		ReadHeaderTimeout: opt.HeaderTimeout,
 		IdleTimeout:       opt.IdleTimeout,
 		MaxHeaderBytes:    maxHeader,
@@ -66,6 +67,7 @@ func New(opt Options, h http.Handler) *Server {
 		},
 		ErrorLog: log.New(serverLog{}, "", 0),
 	}}
+	s.Handler = s.withShedding(withoutExpired(withStreamDeadlines(h, opt.WriteTimeout)))
 	s.limit.memory = opt.Memory
 	s.ConnState, s.ConnContext = s.limit.track, s.withCaller
 	answerUnread(s.Server)
