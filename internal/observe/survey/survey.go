@@ -65,6 +65,7 @@ type Report struct {
 	Healing  *Healing         `json:"healing,omitempty"`  // nil: the node runs without --heal-after
 
 	Changing   bool `json:"changing,omitempty"`    // the node knows of a layout change
+	Ending     bool `json:"ending,omitempty"`      // the node was told to stop, and may still serve
 	Stopping   bool `json:"stopping,omitempty"`    // the node finishes its last requests
 	NoFsync    bool `json:"no_fsync,omitempty"`    // the node does not vote in strong buckets
 	WrongClock bool `json:"wrong_clock,omitempty"` // the members contradict the node's clock
@@ -117,11 +118,9 @@ type Surveyor struct {
 
 	shared   singleflight.Group // of TakeWithLinks
 	begun    atomic.Uint64      // counts the shared surveys
+	ending   atomic.Bool
 	stopping atomic.Bool
 }
-
-// AnnounceStop makes all later reports say that this node stops. The node may answer its peers for some seconds more.
-func (s *Surveyor) AnnounceStop() { s.stopping.Store(true) }
 
 // Serve is the handler of Endpoint.
 func (s *Surveyor) Serve(ctx context.Context, _ ring.NodeID, question []byte) ([]byte, error) {
@@ -134,7 +133,7 @@ func (s *Surveyor) report(ctx context.Context, question []byte) Report {
 		reaches = s.pingAll(ctx)
 	}
 	r := s.Own()
-	r.Reaches, r.Stopping = reaches, s.stopping.Load()
+	r.Reaches, r.Ending, r.Stopping = reaches, s.ending.Load(), s.stopping.Load()
 	return r
 }
 
