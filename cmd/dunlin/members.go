@@ -75,7 +75,11 @@ func (c *removeCmd) Run(ctx context.Context, s *streams) error {
 
 // Run makes the change.
 func (c *replaceCmd) Run(ctx context.Context, s *streams) error {
-	return c.change(ctx, s, client.Change{Action: "replace", Node: c.Node, With: c.With})
+	err := c.change(ctx, s, client.Change{Action: "replace", Node: c.Node, With: c.With})
+	if err != nil && c.With == "" && inPod() {
+		return c.awaitPod(ctx, s, err)
+	}
+	return err
 }
 
 // Run makes the change.
