@@ -39,6 +39,8 @@ func TestValidateNamesFlagVariableAndRemedy(t *testing.T) {
 		{func(c *Config) { c.DefaultTimeout = time.Hour }, []string{"--default-timeout (DUNLIN_DEFAULT_TIMEOUT)", "1m0s"}},
 		{func(c *Config) { c.TransferRate = 100 }, []string{"--transfer-rate (DUNLIN_TRANSFER_RATE): 100B/s is too slow", "1MiB/s"}},
 		{func(c *Config) { c.ScrubRate = 0 }, []string{"--scrub-rate (DUNLIN_SCRUB_RATE)", "64KiB/s"}},
+		{func(c *Config) { c.Kubernetes, c.Name = true, "n1" }, []string{"--kubernetes (DUNLIN_KUBERNETES)", "the pod's name"}},
+		{func(c *Config) { c.Kubernetes, c.Name, c.LeaveOnStop = true, "a-1-0", true }, []string{"--kubernetes (DUNLIN_KUBERNETES)", "remove"}},
 		{func(c *Config) { c.LeaveTimeout = 0 }, []string{"--leave-timeout (DUNLIN_LEAVE_TIMEOUT)", "1s..24h0m0s"}},
 		{func(c *Config) { c.LogFormat = "xml" }, []string{"--log-format (DUNLIN_LOG_FORMAT)", "text or json"}},
 		{func(c *Config) { c.Cache.Bytes = 2 * TiB }, []string{"--cache (DUNLIN_CACHE)", "1TiB"}},

@@ -83,6 +83,7 @@ func (c Config) Validate() error {
 		{"region", checkRegion(c.Region)},
 		{"zone", checkZone(c.Zone)},
 		{"weight", checkRange(c.Weight, 1, maxWeight)},
+		{"kubernetes", c.checkKubernetes()},
 		{"leave-timeout", checkLeave(c.LeaveTimeout)},
 		{"leave-alone-timeout", checkLeave(cmp.Or(c.LeaveAlone, time.Second))}, // 0 turns it off
 		{"heal-after", checkHealAfter(c.HealAfter)},

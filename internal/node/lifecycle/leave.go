@@ -17,6 +17,9 @@ const (
 	decideLimit = 5 * time.Second        // for one proposal
 )
 
+// ErrStays is wrapped by the errors of Leave that no wait would end.
+var ErrStays = errors.New("this node stays a member")
+
 // Leave proposes the layout without this node, and waits at most timeout until the node has handed over what it holds. Nil
 // means that the cluster needs nothing from this disk. Unless alone is 0, Leave gives up when no other member has been alive for so long.
 func (m *Manager) Leave(ctx context.Context, timeout, alone time.Duration) error {
@@ -30,7 +33,7 @@ func (m *Manager) Leave(ctx context.Context, timeout, alone time.Duration) error
 			return nil // it has left, or has not joined yet
 		}
 		if err := m.deps.Cluster.Ready(); e != nil && err != nil { // the others refuse this process
-			return fmt.Errorf("--leave-on-stop: this node stays a member: %w", err)
+			return fmt.Errorf("%w: %w", ErrStays, err)
 		}
 		if e == nil || len(m.deps.LivePeers()) > 0 {
 			inCompany = time.Now()
@@ -44,7 +47,7 @@ func (m *Manager) Leave(ctx context.Context, timeout, alone time.Duration) error
 			text = "becoming a member first"
 		case isMember(e.Newest(), m.deps.Self):
 			if err := mustStay(e.Newest().Layout(), m.deps.Self); err != nil {
-				return fmt.Errorf("--leave-on-stop: this node stays a member: %w", err)
+				return fmt.Errorf("%w: %w", ErrStays, err)
 			}
 			if logged == "" {
 				logged = "a decision"
@@ -74,6 +77,28 @@ func (m *Manager) Leave(ctx context.Context, timeout, alone time.Duration) error
 		case <-time.After(leavePause):
 		case <-ctx.Done():
 			return notLeft(timeout, text, last)
+		}
+	}
+}
+
+// Left reports whether this node has completed a leave, so that the members hold all that it held. A removed node has not, and
+// a directory that the members refuse proves nothing. Left may be called after Close.
+func (m *Manager) Left() bool {
+	c := m.deps.Cluster
+	return c.Gone() && !c.Stopped() && !slices.Contains(c.Removed(), m.deps.Self)
+}
+
+// FinishLeave waits for the end of a leave that was decided before the call, and reports whether the node has left.
+// It proposes nothing, and returns false if there is no such leave, or the leave is cancelled.
+func (m *Manager) FinishLeave(ctx context.Context) bool {
+	for {
+		if e := m.deps.Cluster.Epochs(); e == nil || isMember(e.Newest(), m.deps.Self) {
+			return m.Left()
+		}
+		select {
+		case <-time.After(leavePause):
+		case <-ctx.Done():
+			return false
 		}
 	}
 }
