@@ -6,18 +6,22 @@ MUTANTS ?= all
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 DIST ?= dist
 
-.PHONY: build release image test ci sim mutants torture bench pgo baseline benchstat
+.PHONY: build release image manifests test ci sim mutants torture bench pgo baseline benchstat
 
 # With the profile of a load: a little less CPU, and a compilation of everything for it.
 build:
 	go build -pgo cmd/dunlin/load.pgo -ldflags "-X github.com/dunlindb/dunlin/internal/version.linked=$$(packaging/head-commit)" -o dunlin ./cmd/dunlin
 
-# Tarballs, Debian packages, the clients' packages and checksums. Each of the PLATFORMS takes some minutes the first time.
+# Tarballs, Debian packages, the clients' packages, the chart and checksums. Each of the PLATFORMS takes some minutes the first time.
 release:
 	packaging/release $(DIST) $(PLATFORMS)
 
 image:
 	docker build --build-arg COMMIT=$$(packaging/head-commit) -t dunlin:latest .
+
+# The plain Kubernetes manifests, from the chart.
+manifests:
+	packaging/kubernetes/generate packaging/kubernetes
 
 test:
 	go test ./...

@@ -1,4 +1,5 @@
 # A nightly backup to S3. docs/kubernetes.md has the steps: set the image and the path, create the secret "dunlin-backup", apply this file.
+# "make manifests" generates this file from the chart.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -11,22 +12,23 @@ spec:
   startingDeadlineSeconds: 43200 # a run that was missed starts up to 12 hours late
   jobTemplate:
     spec:
-      activeDeadlineSeconds: 21600 # 6 hours for all attempts, so that no run holds up the next
+      activeDeadlineSeconds: 21600 # for all attempts, so that no run holds up the next
       backoffLimit: 2
       template:
         metadata:
-          labels: {app.kubernetes.io/name: dunlin-backup} # not that of the nodes: their services and their budget would select this pod
+          labels: {app.kubernetes.io/name: dunlin-backup} # with the nodes' label, their budget would count this pod
         spec:
           restartPolicy: Never # a failed pod keeps its log
           automountServiceAccountToken: false
-          enableServiceLinks: false
+          enableServiceLinks: false # they would set variables such as DUNLIN_PORT
           securityContext:
-            runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
             fsGroup: 65532
             fsGroupChangePolicy: OnRootMismatch
-            seccompProfile: {type: RuntimeDefault}
+            runAsGroup: 65532
+            runAsNonRoot: true
+            runAsUser: 65532
+            seccompProfile:
+              type: RuntimeDefault
           containers:
             - name: backup
               image: registry.invalid/dunlin:VERSION # the image of the nodes
@@ -34,13 +36,18 @@ spec:
               command: [/dunlin, backup, "s3://BUCKET/dunlin", --keep, "14"]
               env:
                 - {name: DUNLIN_URL, value: "http://dunlin:8000"}
-              # An admin's DUNLIN_TOKEN, and the AWS_* variables. The nodes' secret would not do: commands use it only over HTTPS or on loopback.
+              # An admin's DUNLIN_TOKEN, and the AWS_* variables.
               envFrom:
                 - secretRef: {name: dunlin-backup}
               resources:
-                requests: {cpu: 250m, memory: 1Gi}
-                limits: {memory: 1Gi}
+                limits:
+                  memory: 1Gi
+                requests:
+                  cpu: 250m
+                  memory: 1Gi
               securityContext:
                 allowPrivilegeEscalation: false
+                capabilities:
+                  drop:
+                  - ALL
                 readOnlyRootFilesystem: true
-                capabilities: {drop: [ALL]}
