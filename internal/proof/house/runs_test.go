@@ -35,7 +35,6 @@ var skipping = []string{
 	"internal/proof/e2e/torture_test.go",                // Linux
 	"internal/storage/dir_test.go",                      // a user who is not root
 	"internal/command/supervise/terminal_linux_test.go", // bash
-	"packaging/kubernetes/story_test.go",                // DUNLIN_REQUIRE
 }
 
 var (

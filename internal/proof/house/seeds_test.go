@@ -22,8 +22,6 @@ var unseeded = []string{
 	"internal/proof/sim/mutants_test.go",
 	"internal/proof/sim/sim_test.go",
 	"internal/storage/bench_test.go",
-	"packaging/kubernetes/cluster_test.go",
-	"packaging/kubernetes/story_test.go",
 }
 
 // A new input may find an old fault, and would then stop a change that has nothing to do with the fault.
