@@ -57,6 +57,8 @@ backup:
   secret: ""
   # An existing Secret whose ca.crt is the authority of the store, if that is a private one.
   caSecret: ""
+  # An existing ServiceAccount, if your cloud gives the right to write to the store through one.
+  serviceAccount: ""
   # In UTC.
   schedule: "17 3 * * *"
   # The number of backups to keep.

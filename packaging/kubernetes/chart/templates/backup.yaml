@@ -21,6 +21,9 @@ spec:
           labels: {app.kubernetes.io/name: {{ $name }}-backup} # with the nodes' label, their budget would count this pod
         spec:
           restartPolicy: Never # a failed pod keeps its log
+          {{- with $backup.serviceAccount }}
+          serviceAccountName: {{ quote . }}
+          {{- end }}
           automountServiceAccountToken: false
           {{- include "dunlin.pod" . | nindent 10 }}
           containers:
