@@ -23,6 +23,7 @@ func TestValuesArrive(t *testing.T) {
 	for name, want := range map[string]string{
 		"GOGC": "5", "DUNLIN_MAX_VALUE": "2000000", "AUTOMEMLIMIT": "0.5", "TEXT": "a, b: {\"c\"}\n# d", "UNSET": "",
 		"DUNLIN_ACCESS": "open", "DUNLIN_CLUSTER": "7", "DUNLIN_REPLACE": "false", "DUNLIN_ZONE": "", "DUNLIN_LEAVE_TIMEOUT": "86400s",
+		"DUNLIN_COMPRESSION": "off",
 	} {
 		equal(t, name, env[name], want)
 	}

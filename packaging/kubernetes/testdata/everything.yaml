@@ -5,7 +5,14 @@ replicas: 6
 secret: "007"
 storage: {size: 1.5Ti, class: fast}
 resources: {requests: {cpu: 2}, limits: {memory: 4000000000}}
-env: {DUNLIN_MAX_VALUE: 2000000, AUTOMEMLIMIT: 0.5, DUNLIN_REPLACE: false, DUNLIN_ZONE: "", TEXT: "a, b: {\"c\"}\n# d", UNSET: null}
+env:
+  DUNLIN_COMPRESSION: off
+  DUNLIN_MAX_VALUE: 2000000
+  AUTOMEMLIMIT: 0.5
+  DUNLIN_REPLACE: false
+  DUNLIN_ZONE: ""
+  TEXT: "a, b: {\"c\"}\n# d"
+  UNSET: null
 stopTimeoutSeconds: 86400
 readinessQuorum: true
 service: {type: LoadBalancer, annotations: {internal: true}}

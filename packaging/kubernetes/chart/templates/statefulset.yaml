@@ -1,6 +1,10 @@
 {{- include "dunlin.check" .Values -}}
 {{- $name := include "dunlin.name" . -}}
 {{- $env := include "dunlin.strings" .Values.env | fromYaml -}}
+{{- /* YAML reads an unquoted off as false, which these variables do not accept. */ -}}
+{{- range list "DUNLIN_COMPRESSION" "AUTOMEMLIMIT" "GOGC" -}}
+  {{- if eq (get $env .) "false" }}{{ $_ := set $env . "off" }}{{ end -}}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
