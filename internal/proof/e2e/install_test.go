@@ -63,6 +63,7 @@ func TestPackage(t *testing.T) {
 	commit, root := headCommit(t), t.TempDir()
 	inRepository(t, "tar", "-C", root, "-xf", inRepository(t, ".ci/debian-root"))
 	inRepository(t, "make", "release", "PLATFORMS=linux/"+runtime.GOARCH, "DIST="+root+"/dist")
+	checkPackagedChart(t, root+"/dist")
 	inRepository(t, "cp", "internal/proof/e2e/testdata/package.sh", root)
 	unit := `[Unit]
 SuccessAction=exit-force
@@ -80,6 +81,24 @@ StandardOutput=file:/package.log
 	log, _ := os.ReadFile(root + "/package.log") // the error above says why there is none
 	if err != nil || !strings.HasSuffix(string(log), "all is well\n") {
 		t.Fatalf("%v\n%s", err, log[max(0, len(log)-6000):])
+	}
+}
+
+// checkPackagedChart gives Helm the chart, which the release packs without Helm.
+func checkPackagedChart(t *testing.T, dist string) {
+	t.Helper()
+	const helm, image = "packaging/kubernetes/helm", "--set=image=dunlin:1"
+	tarballs, _ := filepath.Glob(dist + "/dunlin_*.tar.gz")
+	if len(tarballs) != 1 {
+		t.Fatalf("tarballs: %q, want one", tarballs)
+	}
+	version := strings.Split(filepath.Base(tarballs[0]), "_")[1]
+	chart := dist + "/dunlin-" + version + ".tgz"
+	if got := inRepository(t, helm, "show", "chart", chart); strings.Count(got, version) != 2 {
+		t.Errorf("version and appVersion must be %s:\n%s", version, got)
+	}
+	if inRepository(t, helm, "template", chart, image) != inRepository(t, helm, "template", "packaging/kubernetes/chart", image) {
+		t.Error("the packaged chart renders other objects than its source")
 	}
 }
 

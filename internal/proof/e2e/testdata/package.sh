@@ -18,6 +18,7 @@ holds() { [ "$(dunlin kv get demo greeting "$@")" = hello ]; }
 
 sha256sum --check SHA256SUMS
 [ "$(grep -cE ' dunlindb-.*\.(whl|tgz)$' SHA256SUMS)" = 2 ]
+grep -q ' dunlin-.*\.tgz$' SHA256SUMS
 
 : the settings of release 0.3 were a conffile, which an upgrade keeps without a question
 mkdir -p /tmp/old/{DEBIAN,etc/dunlin}
