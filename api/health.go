@@ -35,6 +35,9 @@ func (a *api) readyz(w http.ResponseWriter, r *http.Request, _ web.Query) *web.P
 	if err == nil && verdict.Avoided {
 		err = errors.New("not ready: " + verdict.Disk.Text)
 	}
+	if err == nil && a.deps.Withdrawn != nil {
+		err = a.deps.Withdrawn()
+	}
 	if err == nil && needsData && healing != nil {
 		err = healing.Filled()
 	}

@@ -7,21 +7,21 @@ import (
 	"strings"
 )
 
-// Pod splits the node's name into the name of its StatefulSet and its ordinal.
-func (c Config) Pod() (set string, ordinal int, ok bool) {
-	dash := strings.LastIndexByte(c.Name, '-')
-	ordinal, err := strconv.Atoi(c.Name[dash+1:])
+// SplitPod splits a pod's name into the name of its StatefulSet and its ordinal.
+func SplitPod(name string) (set string, ordinal int, ok bool) {
+	dash := strings.LastIndexByte(name, '-')
+	ordinal, err := strconv.Atoi(name[dash+1:])
 	if dash < 1 || err != nil {
 		return "", 0, false
 	}
-	return c.Name[:dash], ordinal, true
+	return name[:dash], ordinal, true
 }
 
 func (c Config) checkKubernetes() error {
 	if !c.Kubernetes {
 		return nil
 	}
-	if _, _, ok := c.Pod(); !ok {
+	if _, _, ok := SplitPod(c.Name); !ok {
 		return fmt.Errorf("%q is no pod of a StatefulSet; set --name (DUNLIN_NAME) to the pod's name, such as dunlin-0", c.Name)
 	}
 	if c.LeaveOnStop {

@@ -73,7 +73,7 @@ func (n *Node) keepsAllHosts() bool {
 	return true
 }
 
-func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), n.gate, n.peers} }
+func (n *Node) view() view { return view{n.cluster, n.store, n.dir.Path(), n.gate, n.peers, &n.pod} }
 
 func (n *Node) newKV() *kv.Service {
 	return kv.New(n.coordinator, kv.Options{
@@ -98,7 +98,7 @@ func (n *Node) newHandler() (*api.Handler, error) {
 		KV: n.newKV(), Drops: n.drops, Resets: n.resets, Hints: n.undelivered, Health: n.health, SessionNow: n.sessionNow,
 		Buckets: n.buckets, Access: n.access, Cluster: n.view(), Watch: n.watch.Load(), Explain: n.coordinator, Healing: healing{n}, Membership: membership{n},
 		Measured: n.coordinator.Measured, Vitals: n.vitals, Survey: n.surveyor.Take, Backups: n.backups, Feed: n.feed, Events: n.events,
-		SurveyWithLinks: n.surveyor.TakeWithLinks, SelfHealing: n.keeper,
+		SurveyWithLinks: n.surveyor.TakeWithLinks, SelfHealing: n.keeper, Withdrawn: n.withdrawn,
 
 		Peers: n.transport, Self: n.self(), Name: n.cfg.Name, Build: version.Get(), Registry: n.registry, Log: n.log, Now: n.now,
 	}, n.clientOptions())

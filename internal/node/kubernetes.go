@@ -38,13 +38,16 @@ func runPod(ctx context.Context, cfg config.Config, log *slog.Logger, deps Deps)
 func (n *Node) serveAsPod(signalled context.Context) error {
 	var background sync.WaitGroup
 	defer background.Wait()
-	ctx, cancel := context.WithCancel(signalled)
+	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	p, left := n.newPod(), make(chan struct{})
-	background.Go(func() { p.Check(ctx) })
+	background.Go(func() { n.pod.Watch(ctx) })
+	left := make(chan struct{})
+	n.outgoing.Store(true)
 	background.Go(func() {
 		if n.life.FinishLeave(ctx) {
 			close(left)
+		} else {
+			n.outgoing.Store(false)
 		}
 	})
 	select {
@@ -57,19 +60,43 @@ func (n *Node) serveAsPod(signalled context.Context) error {
 	return n.unlessFailed(func(ctx context.Context) error {
 		n.surveyor.AnnounceEnd()
 		n.http.Shed(ctx)
-		return p.End(ctx)
+		return n.pod.End(ctx)
 	})
 }
 
-func (n *Node) newPod() *pod.Pod {
-	set, ordinal, _ := n.cfg.Pod() // Validate has checked the name
+// withdrawn keeps a pod out of its Service while its node finishes an earlier leave. That node ends without SIGTERM, so
+// Kubernetes would send it requests to the last.
+func (n *Node) withdrawn() error {
+	if n.outgoing.Load() {
+		return errors.New("not ready: this pod finishes an earlier leave, and then joins as a new node")
+	}
+	return nil
+}
+
+// joinPod needs the surveyor.
+func (n *Node) joinPod() {
+	set, ordinal, _ := config.SplitPod(n.cfg.Name) // with --kubernetes, Validate has checked the name
 	read := n.deps.ReadSet
 	if read == nil {
 		read = pod.InCluster().ReadSet
 	}
-	return &pod.Pod{
+	n.pod = pod.Pod{
 		Ordinal: ordinal, N: n.cfg.N, Limit: n.cfg.LeaveTimeout, Members: n.surveyor, Log: n.log,
 		ReadSet: func(ctx context.Context) (pod.Set, error) { return read(ctx, set) },
+		Down:    func() []int { return n.podsDown(set) },
 		Leave:   func(ctx context.Context) error { return n.life.Leave(ctx, n.cfg.LeaveTimeout, n.cfg.LeaveAlone) },
 	}
+}
+
+func (n *Node) podsDown(set string) (ordinals []int) {
+	e := n.cluster.Epochs()
+	if e == nil {
+		return nil
+	}
+	for _, m := range e.Members() {
+		if of, ordinal, _ := config.SplitPod(m.Name); of == set && m.ID != n.id && !e.Removed(m.ID) && !n.cluster.Alive(m.ID) {
+			ordinals = append(ordinals, ordinal)
+		}
+	}
+	return ordinals
 }

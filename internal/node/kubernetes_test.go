@@ -142,8 +142,10 @@ func TestAPodFinishesAnOverdueLeaveAndJoinsAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.endLast(3, "has not handed over", false)
-	start(t, s.cfg[1])
 	s.startLast()
+	s.awaitReadyz("finishes an earlier leave")
+	start(t, s.cfg[1])
+	s.last.await(t)
 	s.wantWhole(4, 3)
 }
 
@@ -168,4 +170,14 @@ func TestAPodThatLeavesByCommandStaysOut(t *testing.T) {
 	s.wantWhole(3, 2)
 	s.endLast(3, "<nil>", true)
 	s.wantWhole(3, 2)
+}
+
+func TestAPodNamesAMemberThatTheSetHasDropped(t *testing.T) {
+	tier.Heavy(t)
+	s := newStatefulSet(t, time.Minute)
+	s.replicas.Store(2)
+	if err := s.nodes[2].Stop(); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitReadyz("pod 2 has not handed over its data: scale the set to 3")
 }

@@ -23,8 +23,7 @@ import (
 )
 
 const (
-	lookEvery  = time.Second      // on average
-	checkEvery = 10 * time.Second // while the pod has never read its set
+	lookEvery = time.Second // on average
 	// patience is how long a wait must seem useless before it ends. A short cut or a restart of the API server looks the same.
 	patience = 10 * time.Second
 )
@@ -36,37 +35,19 @@ type Pod struct {
 	Limit   time.Duration // for End
 	ReadSet func(context.Context) (Set, error)
 	Members Members
+	Down    func() []int // the ordinals of the set's members that are not alive
 	// Leave returns nil when the cluster needs nothing from this node's disk.
 	Leave func(context.Context) error
 	Log   *slog.Logger
 
-	atStart atomic.Pointer[Set] // nil: the pod has never read its set
+	lastRead atomic.Pointer[Set] // by Watch; nil: never
+	stranded atomic.Value        // string
 }
 
 // Members is what a Pod needs of a survey.Surveyor.
 type Members interface {
 	TakeWithLinks() survey.Result
 	ClaimStop(survey.Result) survey.Verdict
-}
-
-// Check returns when the pod has read its set once, or ctx ends. Run it from the node's start, so that a missing right shows early.
-func (p *Pod) Check(ctx context.Context) {
-	for failures := 0; ; failures++ {
-		set, err := p.ReadSet(ctx)
-		if err == nil {
-			p.atStart.Store(&set)
-			return
-		}
-		if failures == 1 && ctx.Err() == nil { // a new pod's network or rights may be late
-			p.Log.Warn("this pod cannot read its StatefulSet, so it would not hand over its data in a scale-down; "+
-				"check its ServiceAccount, Role and network policies", "op", "kubernetes", "err", err)
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(checkEvery):
-		}
-	}
 }
 
 // fate is why Kubernetes ends a pod.
@@ -81,7 +62,7 @@ const (
 
 // assumed is the pod's fate until the API server answers.
 func (p *Pod) assumed() fate {
-	if set := p.atStart.Load(); set != nil && p.Ordinal >= set.First+p.N {
+	if set := p.lastRead.Load(); set != nil && p.Ordinal >= set.First+p.N {
 		return unknown
 	}
 	return restarted

@@ -103,8 +103,7 @@ func TestEnd(t *testing.T) {
 					return ctx.Err()
 				}
 				if !c.blind {
-					p.ReadSet = play{}.readSet
-					p.Check(t.Context())
+					p.lastRead.Store(&Set{})
 				}
 				p.ReadSet = world.readSet
 				err := p.End(t.Context())
@@ -116,13 +115,30 @@ func TestEnd(t *testing.T) {
 	}
 }
 
-func TestCheckWarnsOnceOfALastingFailure(t *testing.T) {
-	for lasts, want := range map[int]int{3: 0, 300: 1} {
+func TestWatch(t *testing.T) {
+	for name, c := range map[string]struct {
+		scenes   []scene
+		down     []int
+		warnings int
+		advice   string
+	}{
+		"a late Role":          {scenes: []scene{{err: errNoSet}, {from: 3}}},
+		"no Role":              {scenes: []scene{{err: errNoSet}}, warnings: 1},
+		"a wanted pod is down": {scenes: []scene{{pods: 5}}, down: []int{4}},
+		"a pause":              {scenes: []scene{{}}, down: []int{4}},
+		"stranded":             {scenes: []scene{{pods: 5}, {from: 30, pods: 3}}, down: []int{4, 3}, warnings: 1, advice: "scale the set to 5"},
+		"scaled up again":      {scenes: []scene{{pods: 3}, {from: 30, pods: 4}}, down: []int{3}, warnings: 1},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			var log strings.Builder
-			p := &Pod{ReadSet: play{time.Now(), []scene{{err: errNoSet}, {from: lasts}}}.readSet, Log: slog.New(slog.NewTextHandler(&log, nil))}
-			if p.Check(t.Context()); strings.Count(log.String(), "WARN") != want {
-				t.Errorf("a failure of %d s: %q", lasts, &log)
+			p := &Pod{ReadSet: play{time.Now(), c.scenes}.readSet, Down: func() []int { return c.down }}
+			p.Log = slog.New(slog.NewTextHandler(&log, nil))
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			p.Watch(ctx)
+			got := p.Stranded()
+			if strings.Count(log.String(), "WARN") != c.warnings || !strings.Contains(got, c.advice) || c.advice == "" && got != "" {
+				t.Errorf("%s: advice %q, log %q", name, got, &log)
 			}
 		})
 	}
