@@ -1,0 +1,3 @@
+module github.com/dunlindb/dunlin/internal/proof/kubernetes
+
+go 1.26.0
