@@ -22,6 +22,12 @@ func (s *Server) Shed(ctx context.Context) {
 	s.SetKeepAlivesEnabled(false)
 }
 
+// EndShedding undoes Shed, after that call has returned.
+func (s *Server) EndShedding() {
+	s.shedding.Store(false)
+	s.SetKeepAlivesEnabled(true)
+}
+
 func (s *Server) withShedding(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.shedding.Load() {

@@ -35,5 +35,8 @@ func TestShedTellsBusyClientsBeforeItClosesIdleOnes(t *testing.T) {
 		if !closes(pipes.Dial()) {
 			t.Error("a new connection is kept alive")
 		}
+		if server.EndShedding(); closes(pipes.Dial()) {
+			t.Error("connections close after EndShedding")
+		}
 	})
 }

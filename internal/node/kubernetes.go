@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/dunlindb/dunlin/internal/config"
 	"github.com/dunlindb/dunlin/internal/node/pod"
@@ -50,18 +51,44 @@ func (n *Node) serveAsPod(signalled context.Context) error {
 			n.outgoing.Store(false)
 		}
 	})
-	select {
-	case err := <-n.Failed():
-		return err
-	case <-left:
-		return nil
-	case <-signalled.Done():
+	for tick := time.Tick(time.Second); signalled.Err() == nil; {
+		select {
+		case err := <-n.Failed():
+			return err
+		case <-left:
+			return nil
+		case <-tick:
+			n.shedClients(ctx, n.life.Leaving())
+		case <-signalled.Done():
+		}
 	}
 	return n.unlessFailed(func(ctx context.Context) error {
 		n.surveyor.AnnounceEnd()
-		n.http.Shed(ctx)
+		n.shedClients(ctx, true)
 		return n.pod.End(ctx)
 	})
+}
+
+// shedClients ends the clients' kept-alive connections, or allows such connections again. A Service moves only new connections.
+func (n *Node) shedClients(ctx context.Context, shed bool) {
+	switch {
+	case shed == n.shed.Load():
+		return
+	case shed:
+		n.http.Shed(ctx)
+	default:
+		n.http.EndShedding()
+	}
+	n.shed.Store(shed)
+	n.cluster.Look()
+}
+
+// handedOver delays the end of a pod's leave until its clients have moved, since a node that has left answers 503.
+func (n *Node) handedOver() error {
+	if n.cfg.Kubernetes && !n.shed.Load() {
+		return errors.New("ending the connections of its clients")
+	}
+	return n.life.HandedOver()
 }
 
 // withdrawn keeps a pod out of its Service while its node finishes an earlier leave. That node ends without SIGTERM, so

@@ -81,6 +81,12 @@ func (m *Manager) Leave(ctx context.Context, timeout, alone time.Duration) error
 	}
 }
 
+// Leaving reports whether this node is a member of a live epoch, but not of the newest.
+func (m *Manager) Leaving() bool {
+	e := m.deps.Cluster.Epochs()
+	return e != nil && !isMember(e.Newest(), m.deps.Self)
+}
+
 // Left reports whether this node has completed a leave, so that the members hold all that it held. A removed node has not, and
 // a directory that the members refuse proves nothing. Left may be called after Close.
 func (m *Manager) Left() bool {
@@ -91,16 +97,14 @@ func (m *Manager) Left() bool {
 // FinishLeave waits for the end of a leave that was decided before the call, and reports whether the node has left.
 // It proposes nothing, and returns false if there is no such leave, or the leave is cancelled.
 func (m *Manager) FinishLeave(ctx context.Context) bool {
-	for {
-		if e := m.deps.Cluster.Epochs(); e == nil || isMember(e.Newest(), m.deps.Self) {
-			return m.Left()
-		}
+	for m.Leaving() {
 		select {
 		case <-time.After(leavePause):
 		case <-ctx.Done():
 			return false
 		}
 	}
+	return m.Left()
 }
 
 // conflicts reports whether another change won the epoch. The caller can propose again at once.
