@@ -55,12 +55,12 @@ type fate int
 
 const (
 	restarted fate = iota // the pod will come back, or cannot know better
-	unknown               // the pod may be surplus, and the API server does not answer
+	unknown               // the pod may be surplus, and cannot read its set
 	surplus               // the set has shrunk
 	paused                // the set has shrunk too far to hold the data
 )
 
-// assumed is the pod's fate until the API server answers.
+// assumed is the pod's fate while the pod cannot read its set.
 func (p *Pod) assumed() fate {
 	if set := p.lastRead.Load(); set != nil && p.Ordinal >= set.First+p.N {
 		return unknown
@@ -72,7 +72,7 @@ func (p *Pod) assumed() fate {
 func (p *Pod) ask(ctx context.Context, earlier fate) (fate, error) {
 	switch set, err := p.ReadSet(ctx); {
 	case errors.Is(err, errNoSet):
-		return restarted, err
+		return p.assumed(), err
 	case err != nil:
 		return earlier, err
 	case set.wants(p.Ordinal):
@@ -112,7 +112,8 @@ func (p *Pod) End(ctx context.Context) error {
 				return stays
 			}
 			e.leaves = false
-			p.Log.Error("this pod cannot leave, so its copies will be missing; scale the set up again", "op", "kubernetes", "err", stays)
+			p.Log.Error("this pod cannot leave, so its copies will be missing; scale the set up again, and mend the cause in err",
+				"op", "kubernetes", "err", stays)
 		case <-ctx.Done():
 			if e.leaves {
 				return <-left
@@ -157,7 +158,7 @@ func (e *ending) look(ctx context.Context) (stop bool, why string) {
 	case e.leaves:
 		return false, "the set has shrunk, so this node hands over its data"
 	case e.fate == unknown:
-		return false, "the API server has not said whether the set has shrunk"
+		return false, "this pod cannot read whether its set has shrunk; check the API server, and the pod's Role"
 	}
 	verdict := e.Members.ClaimStop(found)
 	return verdict.Yes, verdict.Reason

@@ -56,5 +56,6 @@ func strandedAdvice(set Set, down []int) string {
 		return ""
 	}
 	return fmt.Sprintf("the StatefulSet has shrunk, but pod %d has not handed over its data: "+
-		"scale the set to %d, and wait until all pods are ready before you scale down again", slices.Max(down), needed)
+		"scale the set to %d, wait until all pods are ready, and then scale down to no less than the highest n of a bucket",
+		slices.Max(down), needed)
 }
