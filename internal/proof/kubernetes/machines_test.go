@@ -49,7 +49,7 @@ func TestDeadMachine(t *testing.T) {
 	s := install(t, 3, "")
 	s.fill(20)
 	pod := s.get("pods --field-selector spec.nodeName=m3", ".items[0].metadata.name")
-	// The Service sends requests to the dead pod until Kubernetes misses the machine.
+	// The Service sends requests to the dead pod until Kubernetes marks the machine as not ready.
 	s.roughStep("a machine that dies", func(w *writer) {
 		w.awaitWrites(50)
 		s.fault("machine kill m3", "machine start m3 && kubectl wait node/m3 --for create --for condition=Ready --timeout 2m")
